@@ -33,6 +33,7 @@ use super::connections::{
 use super::consumers::RunningConsumers;
 use super::labels::RecordLabeller;
 use super::producers::{RecordsToSend, RunningProducers};
+use super::topic_events::TopicEventLog;
 use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
 use crate::snapshot::merge::SnapshotExtras;
@@ -130,6 +131,7 @@ pub struct CommandRunner {
     /// Exists while the window asks for labels.
     labeller: Option<RecordLabeller>,
     labeller_id: u64,
+    pub topic_events: TopicEventLog,
     results: Vec<CommandResult>,
     changed: bool,
 }
@@ -148,6 +150,7 @@ impl CommandRunner {
             kept_searches: KeptSearches::default(),
             activity: BTreeMap::new(),
             browse_id: 0,
+            topic_events: TopicEventLog::default(),
             labeller: None,
             labeller_id: 0,
             results: Vec::new(),
@@ -245,6 +248,7 @@ impl CommandRunner {
             C::Stop(consumer) => Vec::from_iter(consumers.stop(now, id, consumer)),
         };
         self.results.append(&mut self.consumers.results);
+        self.topic_events.take_from(&mut self.consumers.events);
         for client in clients {
             self.pump(now, client);
         }
@@ -516,10 +520,12 @@ impl CommandRunner {
             }
             OwnClientId::Single(_) | OwnClientId::Producer(_) => {
                 self.changed |= self.producers.step(now, client);
+                self.topic_events.report_sends(now, &self.producers.results);
                 self.results.append(&mut self.producers.results);
             }
             OwnClientId::Consumer(number) => {
                 self.changed |= self.consumers.step(now, number);
+                self.changed |= self.topic_events.take_from(&mut self.consumers.events);
                 self.results.append(&mut self.consumers.results);
             }
             OwnClientId::Survey => {}

@@ -26,6 +26,7 @@ pub(crate) mod producers;
 mod range_omissions;
 pub(crate) mod range_reader;
 pub(crate) mod registry_client;
+mod topic_events;
 pub(crate) mod topic_reader;
 
 pub use self::admin::connection::{AdminConnection, CallTimeout, check_error_code};

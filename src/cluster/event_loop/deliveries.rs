@@ -7,7 +7,7 @@ use std::time::Duration;
 use klar_base::ids::{BrokerId, Time};
 use klar_broker::DeliveryReport;
 use klar_deliveries::{DeliveryLedger, LedgerView};
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, MAX_RECENT_PARTITIONS, RecentRecords, SnapshotFocus};
 use klar_runtime::BrokerExit;
 use tokio::time::Instant;
 
@@ -24,6 +24,7 @@ pub struct DeliveryRefresher {
     throttled_until: Option<Instant>,
     /// Whether the last snapshot's deliveries may have been out of date.
     pub is_behind: bool,
+    recent_records: Vec<Arc<RecentRecords>>,
 }
 
 impl DeliveryRefresher {
@@ -45,6 +46,32 @@ impl DeliveryRefresher {
     /// Makes the next snapshot's deliveries current, whatever that costs.
     pub fn force_refresh(&mut self) {
         self.throttled_until = None;
+    }
+
+    /// An unchanged partition keeps its allocation, so that recordings store it once.
+    pub fn recent_records(&mut self, focus: &SnapshotFocus) -> Vec<Arc<RecentRecords>> {
+        let mut focused = Vec::new();
+        let partitions = focus.lanes.iter().flat_map(|lane| {
+            lane.ranges
+                .iter()
+                .map(move |(partition, ..)| (lane.topic.as_str(), *partition))
+        });
+        for partition in partitions {
+            // A partition may have a second lane, around a group's offset.
+            if focused.len() < MAX_RECENT_PARTITIONS && !focused.contains(&partition) {
+                focused.push(partition);
+            }
+        }
+
+        let previous = std::mem::take(&mut self.recent_records);
+        for (topic, partition) in focused {
+            if let Some(recent) = self.ledger.recent_records(topic, partition) {
+                let same = previous.iter().find(|known| ***known == recent).cloned();
+                self.recent_records
+                    .push(same.unwrap_or_else(|| Arc::new(recent)));
+            }
+        }
+        self.recent_records.clone()
     }
 
     pub fn complete_snapshot(

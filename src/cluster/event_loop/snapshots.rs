@@ -161,6 +161,8 @@ impl ClusterLoop {
         merged.gone.retain(|one| !lost.ended_before_reset(one));
         self.client_processes.complete_snapshot(&mut merged);
         self.add_runs_and_deliveries(&mut merged);
+        self.commands.topic_events.complete_snapshot(&mut merged);
+        merged.recent_records = self.deliveries.recent_records(&self.focus);
         merged.unread_deletions = Arc::clone(self.deliveries.ledger.unread_deletions());
         let mut snapshot = self.schemas.complete_snapshot(merged);
         self.mark_unstable_aborted_rows(&mut snapshot);

@@ -440,6 +440,7 @@ impl RemoteLoop {
                     began.map(|began| wall_offset.cluster_time(began));
             }
         }
+        self.commands.topic_events.complete_snapshot(&mut snapshot);
         let mut snapshot = self.schemas.complete_snapshot(snapshot);
         snapshot.record_labels = self.commands.label_lanes(now, &snapshot);
         self.commands

@@ -68,6 +68,8 @@ pub use clients::run_facts::*;
 pub use clients::runs::*;
 pub use clients::share_consumers::*;
 pub use clients::share_groups::*;
+#[doc(hidden)]
+pub use clients::topic_events::*;
 pub use clients::transactions::*;
 pub use clients::waiting_sends::*;
 pub use close_reason::{CloseReason, ForeignProtocol};

@@ -222,6 +222,14 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
     #[doc(hidden)]
     pub deliveries: Arc<super::DeliverySnapshot>,
+    /// The oldest first, at most [`MAX_TOPIC_EVENTS`](super::MAX_TOPIC_EVENTS).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub topic_events: Vec<Arc<super::TopicEvent>>,
+    /// The writers and readers of the newest records, for the partitions whose lanes are in focus.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub recent_records: Vec<Arc<super::RecentRecords>>,
     /// The timelines of the records that the window asks about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, Time};
 use klar_model::{
     DeliveryClient, DeliveryEvent, DeliveryEventKind, PartitionDeliveries, RefetchReason,
-    SkipReason,
+    SeekDirection, SkipReason,
 };
 
 use crate::claims::{ClaimKind, PartitionClaim, PartitionClaims};
@@ -119,6 +119,7 @@ pub struct GroupPartition {
     /// The highest of the commits that are no longer pending, or were reported late.
     pub highest_commit: Option<Offset>,
     pub last_reset: Option<(Time, Option<Offset>)>,
+    pub last_move: Option<(Time, SeekDirection)>,
     pub followed_reset: Option<FollowedReset>,
     pub jumps: Vec<PositionJump>,
     pub refetches: Vec<DeliveryEvent>,
@@ -280,6 +281,7 @@ impl GroupPartition {
                 SkipReason::Reset
             };
 
+            self.note_move(&commit, reason);
             self.explained_until = commit.time;
             let highest = commit
                 .before
@@ -295,6 +297,22 @@ impl GroupPartition {
                 connection: commit.connection,
                 takeover,
             }));
+        }
+    }
+
+    /// A consumer's higher commit is progress, and klar's own consumers report their seeks themselves.
+    fn note_move(&mut self, commit: &PendingCommit, reason: SkipReason) {
+        let offsets = commit.before.zip(commit.offset);
+        let Some(direction) = offsets.and_then(|(from, to)| SeekDirection::between(from, to))
+        else {
+            return;
+        };
+
+        let is_reset = reason == SkipReason::Reset;
+        let is_by_application =
+            (commit.connection.as_ref()).is_some_and(|from| !from.client().is_own);
+        if is_reset || is_by_application && direction == SeekDirection::Back {
+            self.last_move = Some((commit.time, direction));
         }
     }
 
@@ -440,12 +458,28 @@ impl GroupPartition {
 
         match seek.from {
             _ if is_reset => RefetchReason::Reset,
+            Some(_) if self.restarts_after_rebalance(seek) => RefetchReason::Rebalance,
             // A member that gets a partition back moves forwards from where it had left it.
             Some(from) if from > seek.to || !self.is_starting(seek.time) => RefetchReason::Seek,
             None if !self.is_starting(seek.time) => RefetchReason::Reconnect,
             _ if is_predecessor_member => RefetchReason::Rebalance,
             _ => RefetchReason::NewConsumer,
         }
+    }
+
+    /// An eager rebalance also takes a partition from the member that keeps it. That member drops what it has fetched
+    /// ahead, looks the committed offset up, and fetches from there on the same connection.
+    fn restarts_after_rebalance(&self, seek: &FetchSeek) -> bool {
+        let claims = self.claims.0.iter();
+        let mut renewed = claims.filter(|claim| claim.renewed > seek.previously_sent);
+
+        let is_kept =
+            |claim: &PartitionClaim| claim.is_assignment() && claim.since <= seek.previously_sent;
+        renewed.clone().any(is_kept)
+            && renewed.any(|claim| {
+                claim.kind == ClaimKind::LookedUp
+                    && claim.committed.is_none_or(|offset| offset == seek.to)
+            })
     }
 
     fn add_refetch(&mut self, mut added: DeliveryEvent) {

@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 pub use appends::AppendedRange;
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
+use klar_base::offset_gaps::offsets_in_range;
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_broker::delivery_facts::{
-    AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit,
+    AppendedContent, DeliveryFact, GroupMembership, ReportedClient, ReportedCommit, SentOffsets,
 };
 use klar_broker::{DeliveryReport, OffsetWriter, PartitionKey};
 use klar_model::{ClientProcess, DeliveryClient, DeliverySnapshot, RecordTimeline, TopicSnapshot};
@@ -22,6 +23,7 @@ use crate::claims::ClaimKind;
 use crate::connection::ClientConnection;
 use crate::group_partition::PendingCommit;
 use crate::partition::{ConnectionKey, FOLD_DELAY_MS, GroupLedgers, PartitionLedger};
+use crate::read::RecentResponse;
 use crate::reset::FollowedReset;
 
 /// The most partitions over all connections. What further ones are sent is unknown for every group.
@@ -52,6 +54,8 @@ pub struct DeliveryLedger {
     undecided_commits: BTreeMap<(ProducerId, i32), Vec<UndecidedCommit>>,
     group_partitions: usize,
     reads: usize,
+    /// How many offsets applications were sent, which numbers their records.
+    sent_offsets: u64,
     /// The groups whose history was dropped although they were not deleted.
     forgotten_groups: BTreeSet<Arc<str>>,
     /// A group's partition or a forgotten group's name was refused at its limit, so one that is added later may have a past.
@@ -214,14 +218,7 @@ impl DeliveryLedger {
                 }
             }
             DeliveryFact::Sent(id, key, sent) => {
-                let is_own = self.is_own_client(broker, id);
-                let (partition, read) =
-                    self.follow_read((broker, id), key, (time, sent.offsets.start));
-                if !is_own {
-                    let end = &mut partition.log.sent_to_applications;
-                    *end = sent.offsets.end.max(*end);
-                }
-                partition.on_sent(time, read, &sent, max_times);
+                self.on_sent((broker, id), key, time, &sent, max_times)
             }
             DeliveryFact::Requested(id, key, offset) => {
                 let (partition, read) = self.follow_read((broker, id), key, (time, offset));
@@ -257,6 +254,40 @@ impl DeliveryLedger {
                     self.apply_commit(time, &commit, connection, max_times);
                 }
             }
+        }
+    }
+
+    fn on_sent(
+        &mut self,
+        (broker, id): (BrokerId, ConnectionId),
+        key: PartitionKey,
+        time: Time,
+        sent: &SentOffsets,
+        max_times: usize,
+    ) {
+        let is_own = self.is_own_client(broker, id);
+        let first_number = self.sent_offsets;
+        if !is_own {
+            self.sent_offsets += offsets_in_range(&sent.offsets);
+        }
+
+        let (partition, read) = self.follow_read((broker, id), key, (time, sent.offsets.start));
+        if !is_own {
+            let end = &mut partition.log.sent_to_applications;
+            *end = sent.offsets.end.max(*end);
+        }
+        partition.on_sent(time, read, sent, max_times);
+
+        if !is_own && !sent.offsets.is_empty() {
+            let offsets = sent.offsets.clone();
+            partition.remember_response(
+                read,
+                RecentResponse {
+                    offsets,
+                    time,
+                    first_number,
+                },
+            );
         }
     }
 

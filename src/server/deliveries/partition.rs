@@ -1,5 +1,7 @@
 //! One partition's writes, reads and groups, and the refresh that brings them together.
 
+mod recent;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

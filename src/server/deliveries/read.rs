@@ -1,6 +1,6 @@
 //! What one connection was sent of one partition, whoever it belongs to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,6 +18,8 @@ const MAX_PENDING_SEEKS: usize = 64;
 const MAX_WATCHED_OFFSETS: usize = 8;
 /// Beyond this, the two oldest sequences are merged.
 const MAX_SEQUENCES: usize = 8;
+/// How many of its last records an application's connection is listed with.
+pub const MAX_RECENT_FETCHES: usize = 12;
 /// A broker may notice this much later than a client's new connection that the old one is closed.
 const MAX_CLOSE_DELAY_MS: i64 = 1_000;
 
@@ -42,6 +44,16 @@ pub struct ConnectionRead {
     /// The oldest first.
     pub sequences: Vec<FetchSequence>,
     pub watched: BTreeMap<Offset, WatchedFetch>,
+    /// The last responses with records, the oldest first. It is empty for klar's own clients.
+    pub recent: VecDeque<RecentResponse>,
+}
+
+#[derive(Debug)]
+pub struct RecentResponse {
+    pub offsets: Range<Offset>,
+    pub time: Time,
+    /// The running number of its first offset.
+    pub first_number: u64,
 }
 
 /// The responses from one seek to the next.
@@ -87,6 +99,8 @@ pub struct FetchSeek {
     pub last: Time,
     /// The end of what this connection had been sent from there on.
     pub resent_end: Option<Offset>,
+    /// When it had last been sent the record there, or else when it began.
+    pub previously_sent: Time,
 }
 
 impl ConnectionRead {
@@ -113,6 +127,7 @@ impl ConnectionRead {
             confirmed_by: None,
             sequences: Vec::new(),
             watched: BTreeMap::new(),
+            recent: VecDeque::new(),
         }
     }
 
@@ -218,6 +233,7 @@ impl ConnectionRead {
                 deliveries,
                 last: time,
                 resent_end,
+                previously_sent: self.sent_times.latest(to).unwrap_or(self.began),
             });
         }
     }

@@ -214,6 +214,7 @@ impl<'a> StateEvidence<'a> {
                 .filter(|codec| *codec != "none")
                 .map(str::to_owned),
             last_advanced: entry.last_advanced,
+            last_move: entry.last_move,
             longest_commit_pause_us: entry.commit_pauses_us.iter().copied().max(),
             next_unfetched,
             next_uncommitted,

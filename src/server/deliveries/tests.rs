@@ -4,6 +4,7 @@ mod group_lifetime;
 mod lagging_metadata;
 mod outsiders;
 mod read_times;
+mod recent;
 mod resets;
 mod revocations;
 mod takeovers;

@@ -41,6 +41,7 @@ pub mod snippets;
 pub mod source_profile;
 pub mod start_events;
 pub mod time_control;
+pub mod topic_events;
 pub mod transactions;
 pub mod undo;
 pub mod undo_risk;

@@ -7,7 +7,10 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::deliveries::bound;
 use klar_diagnosis::flow::{FlowApplication, FlowGraph};
-use klar_model::{ClusterSnapshot, ConnectionSnapshot, RecordDelivery, RecordTimeline, one_line};
+use klar_model::{
+    ClientActivity, ClusterSnapshot, ConnectionSnapshot, DeliveryClient, RecordDelivery,
+    RecordTimeline, one_line,
+};
 
 use crate::format;
 
@@ -68,25 +71,38 @@ pub fn application<'a>(
     snapshot: &ClusterSnapshot,
 ) -> Option<&'a FlowApplication> {
     let client = timeline.producer.as_deref()?;
+    application_of_client(client, timeline.appended, graph, snapshot, |used| {
+        used.produced
+            .iter()
+            .any(|written| *written.topic == *timeline.topic)
+    })
+}
+
+/// The application of a client that did something at this time. `has_done_it` judges a connection by its activity.
+pub(crate) fn application_of_client<'a>(
+    client: &DeliveryClient,
+    time: Option<Time>,
+    graph: &'a FlowGraph,
+    snapshot: &ClusterSnapshot,
+    has_done_it: impl Fn(&ClientActivity) -> bool,
+) -> Option<&'a FlowApplication> {
     if client.is_own {
         return Some(&graph.applications[graph.application_of_client_id(&client.client_id)?]);
     }
 
-    // Without a process, only a connection that was open at the time and has written to the topic can be the client's.
-    let has_written = |connection: &ConnectionSnapshot, appended: Time| {
-        let (history, topic) = (&connection.contact, timeline.topic.as_str());
-        connection.since <= appended
-            && history.ended.as_ref().is_none_or(|end| end.at >= appended)
-            && (history.activity.produced.iter()).any(|written| *written.topic == *topic)
+    // Without a process, only a connection that was open at the time and has done it can be the client's.
+    let fits = |connection: &ConnectionSnapshot, time: Time| {
+        let history = &connection.contact;
+        connection.since <= time
+            && history.ended.as_ref().is_none_or(|end| end.at >= time)
+            && has_done_it(&history.activity)
     };
     let connections = snapshot.connections.iter().chain(&snapshot.gone);
     let connections = connections.filter(|connection| {
         connection.client_id == client.client_id
             && match client.process {
                 Some(_) => connection.contact.process == client.process,
-                None => timeline
-                    .appended
-                    .is_some_and(|at| has_written(connection, at)),
+                None => time.is_some_and(|time| fits(connection, time)),
             }
     });
 

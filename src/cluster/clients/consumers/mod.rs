@@ -4,6 +4,7 @@
 //! its connections, and its group detects that as it would for any other client.
 
 mod input;
+mod moves;
 mod output;
 mod own_consumer;
 mod pacer;
@@ -14,16 +15,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_base::word_lists::join_at_most;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_model::{
     AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerOutput, ConsumerPlan,
     ConsumerRequest, ConsumerState, DEFAULT_CLIENT_ID_PREFIX, Failure, FailureKind,
     MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour, ShareConsumerPlan,
-    StartConsumersRequest, one_line,
+    StartConsumersRequest, TopicEvent, TopicEventKind, one_line,
 };
 use output::OutputLog;
-use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots, consumer_label};
+use own_consumer::{
+    OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots, consumer_label, started_message,
+};
 use share_worker::ShareWorker;
 use worker::ConsumerWorker;
 
@@ -36,7 +38,6 @@ use crate::command_result::{CommandResult, unknown_request_failure};
 
 /// How long a new member usually takes to reach its coordinator.
 const JOIN_DELAY_MS: i64 = 250;
-const MAX_NAMED_CONSUMERS: usize = 8;
 
 /// All of klar's own consumers.
 pub struct RunningConsumers {
@@ -47,6 +48,8 @@ pub struct RunningConsumers {
     watched: BTreeSet<u64>,
     last_id: u64,
     pub results: Vec<CommandResult>,
+    /// Like the results, the caller takes these after each command and step.
+    pub events: Vec<TopicEvent>,
     closed_clients: Vec<OwnClientId>,
 }
 
@@ -66,6 +69,7 @@ impl RunningConsumers {
             watched: BTreeSet::new(),
             last_id: 0,
             results: Vec::new(),
+            events: Vec::new(),
             closed_clients: Vec::new(),
         }
     }
@@ -262,15 +266,15 @@ impl RunningConsumers {
             }
             ConsumerRequest::Seek { id, partition, to } => {
                 let worker = self.worker_to_commit_or_seek(id);
-                let moved = worker.and_then(|worker| worker.seek(now, partition.as_ref(), to));
-                (id, "seeking", moved.map(drop))
+                let moved =
+                    worker.and_then(|worker| worker.seek(now, partition.as_ref(), to, false));
+                (id, "seeking", moved)
             }
             ConsumerRequest::SeekAndCommit { id, partition, to } => {
-                let result = self.worker_to_commit_or_seek(id).and_then(|worker| {
-                    let moved = worker.seek(now, partition.as_ref(), to);
-                    moved.map(|partitions| worker.commit_after_seek(partitions))
-                });
-                (id, "seeking", result)
+                let worker = self.worker_to_commit_or_seek(id);
+                let moved =
+                    worker.and_then(|worker| worker.seek(now, partition.as_ref(), to, true));
+                (id, "seeking", moved)
             }
             ConsumerRequest::ReadOne { id: consumer } => {
                 self.require_state(id, consumer, ConsumerState::Paused)?;
@@ -283,6 +287,9 @@ impl RunningConsumers {
                     Some(worker) => worker.set_rate(now, rate),
                     None => Err(no_such_consumer(&self.label(id))),
                 };
+                if result.is_ok() {
+                    self.report(now, id, &TopicEventKind::SpeedChanged { consumer: id });
+                }
                 (id, "changing its rate", result)
             }
             unknown => {
@@ -319,6 +326,7 @@ impl RunningConsumers {
     pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
         let worker = self.require_state(id, consumer, ConsumerState::Running)?;
         worker.pause(now);
+        self.report(now, consumer, &TopicEventKind::Paused { consumer });
         self.succeed(id, format!("Paused consumer {}.", self.label(consumer)));
         Some(OwnClientId::Consumer(consumer))
     }
@@ -326,6 +334,7 @@ impl RunningConsumers {
     pub fn resume(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
         let worker = self.require_state(id, consumer, ConsumerState::Paused)?;
         worker.resume(now);
+        self.report(now, consumer, &TopicEventKind::Resumed { consumer });
         self.succeed(id, format!("Resumed consumer {}.", self.label(consumer)));
         Some(OwnClientId::Consumer(consumer))
     }
@@ -394,6 +403,7 @@ impl RunningConsumers {
             return false;
         };
         let changed = worker.step(now, &mut self.results);
+        self.events.extend(worker.take_moves(now));
         if !worker.state().is_alive()
             && let Some(worker) = self.running.remove(&consumer)
         {
@@ -494,6 +504,12 @@ impl RunningConsumers {
         ended.map_or_else(|| consumer.to_string(), |ended| ended.label.clone())
     }
 
+    fn report(&mut self, now: Time, consumer: u64, kind: &TopicEventKind) {
+        if let Some(worker) = self.running.get(&consumer) {
+            self.events.extend(worker.events_in_its_topics(now, kind));
+        }
+    }
+
     fn succeed(&mut self, id: CommandId, message: String) {
         self.results.push(CommandResult::done(id, message));
     }
@@ -556,20 +572,6 @@ fn no_such_consumer(label: &str) -> Failure {
         what: format!("consumer {label} is not running"),
         what_to_do: "It may have already stopped.".into(),
     }
-}
-
-/// Returns a message such as `Consumers 1 to 3 are joining group billing.`
-fn started_message(activity: &str, ids: &[u64], name_numbers: &[u64]) -> String {
-    let (noun, who, verb) = match ids {
-        [first, .., last] => ("Consumers", format!("{first} to {last}"), "are"),
-        one => ("Consumer", one.first().unwrap_or(&0).to_string(), "is"),
-    };
-    if ids == name_numbers {
-        return format!("{noun} {who} {verb} {activity}.");
-    }
-
-    let shown = join_at_most(name_numbers, MAX_NAMED_CONSUMERS);
-    format!("{noun} {who} (shown as {noun} {shown}) {verb} {activity}.")
 }
 
 #[cfg(test)]

@@ -1,15 +1,22 @@
 //! What both kinds of klar's own consumers have in common, so that one list runs them.
 
 use klar_base::ids::Time;
+use klar_base::word_lists::join_at_most;
 use klar_client::ClientMachine;
-use klar_model::{ConsumerSnapshot, ConsumerState, Failure, ShareConsumerSnapshot, one_line};
+use klar_model::{
+    ConsumerSnapshot, ConsumerState, Failure, ShareConsumerSnapshot, TopicEvent, TopicEventKind,
+    one_line,
+};
 
 use crate::clients::consumers::input::ConsumerInput;
 use crate::clients::consumers::output::OutputLog;
 use crate::clients::consumers::pacer::check_rate;
 use crate::clients::consumers::share_worker::ShareWorker;
 use crate::clients::consumers::worker::ConsumerWorker;
+use crate::clients::topic_events::MAX_TOPICS_PER_ACTION;
 use crate::command_result::CommandResult;
+
+const MAX_NAMED_CONSUMERS: usize = 8;
 
 pub enum OwnConsumer {
     /// A member of a consumer group, or a standalone consumer.
@@ -42,6 +49,20 @@ pub fn consumer_label(id: u64, name_number: u32, group: Option<&str>) -> String 
         ),
         None => format!("{id} (shown as Consumer {name_number})"),
     }
+}
+
+/// Returns a message such as `Consumers 1 to 3 are joining group billing.`
+pub fn started_message(activity: &str, ids: &[u64], name_numbers: &[u64]) -> String {
+    let (noun, who, verb) = match ids {
+        [first, .., last] => ("Consumers", format!("{first} to {last}"), "are"),
+        one => ("Consumer", one.first().unwrap_or(&0).to_string(), "is"),
+    };
+    if ids == name_numbers {
+        return format!("{noun} {who} {verb} {activity}.");
+    }
+
+    let shown = join_at_most(name_numbers, MAX_NAMED_CONSUMERS);
+    format!("{noun} {who} (shown as {noun} {shown}) {verb} {activity}.")
 }
 
 impl OwnConsumer {
@@ -165,6 +186,43 @@ impl OwnConsumer {
             OwnConsumer::Regular(worker) => worker.step(now),
             OwnConsumer::Share(worker) => worker.step(now, results),
         }
+    }
+
+    /// It has none without a group, because an event without one would concern every group.
+    pub fn events_in_its_topics(&self, time: Time, kind: &TopicEventKind) -> Vec<TopicEvent> {
+        let Some(group) = self.group() else {
+            return Vec::new();
+        };
+        let topics = match self {
+            OwnConsumer::Regular(worker) => worker.snapshot().topics(),
+            OwnConsumer::Share(worker) => worker.plan.topics.clone(),
+        };
+
+        let topics = topics.into_iter().take(MAX_TOPICS_PER_ACTION);
+        Vec::from_iter(topics.map(|topic| TopicEvent {
+            time,
+            topic,
+            group: Some(group.to_owned()),
+            partitions: Vec::new(),
+            kind: kind.clone(),
+        }))
+    }
+
+    /// The starts and seeks that have taken effect since the last call.
+    pub fn take_moves(&mut self, time: Time) -> Vec<TopicEvent> {
+        let OwnConsumer::Regular(worker) = self else {
+            return Vec::new();
+        };
+
+        let group = worker.plan.group();
+        let finished = worker.moves.finished.drain(..);
+        Vec::from_iter(finished.map(|((topic, partition), kind)| TopicEvent {
+            time,
+            topic,
+            group: group.map(str::to_owned),
+            partitions: vec![partition],
+            kind,
+        }))
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {

@@ -18,6 +18,7 @@ use klar_model::{
 use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, RecordView, murmur2};
 
 use super::input::{ConsumerInput, ConsumerNotice};
+use super::moves::PositionMoves;
 use super::output::{
     MAX_NAMED_PARTITIONS, OutputLog, ReceivedRecord, RecordContents, partition_list, partition_name,
 };
@@ -55,8 +56,7 @@ pub struct ConsumerWorker {
     pacer: ProcessingPacer,
     /// How many records it is still to process although it is paused.
     requested_records: u32,
-    /// The partitions whose position is committed as soon as a seek has found it.
-    seeks_to_commit: Vec<NamedPartition>,
+    pub moves: PositionMoves,
     /// More work can be done immediately.
     has_more_work: bool,
     records: u64,
@@ -100,7 +100,7 @@ impl ConsumerWorker {
             client_id,
             pacer: ProcessingPacer::new(now, plan.rate),
             requested_records: 0,
-            seeks_to_commit: Vec::new(),
+            moves: PositionMoves::default(),
             plan,
             state: ConsumerState::Running,
             since: now,
@@ -170,13 +170,15 @@ impl ConsumerWorker {
         Ok(())
     }
 
-    /// Continues at another position in one of its partitions, or in all of them. Returns those partitions.
+    /// Continues at another position in one of its partitions, or in all of them. With `commits`, a member commits
+    /// the position as soon as it is known.
     pub fn seek(
         &mut self,
         now: Time,
         partition: Option<&NamedPartition>,
         to: ReadFrom,
-    ) -> Result<Vec<NamedPartition>, Failure> {
+        commits: bool,
+    ) -> Result<(), Failure> {
         let owned = self.input.partitions().into_iter();
         let owned = owned.map(|owned| (owned.topic, owned.partition));
         let moved =
@@ -192,9 +194,16 @@ impl ConsumerWorker {
         }
 
         self.rewind_unprocessed(now);
-        for partition in &moved {
-            self.input.seek(now, partition, to);
+        for before in self.input.partitions() {
+            let owned = (before.topic.clone(), before.partition);
+            if partition.is_none_or(|chosen| *chosen == owned) {
+                if self.plan.group().is_some() {
+                    self.moves.on_seek(&before, commits);
+                }
+                self.input.seek(now, &owned, to);
+            }
         }
+
         let target = match to {
             ReadFrom::Earliest => "the beginning".to_owned(),
             ReadFrom::Latest => "the end".to_owned(),
@@ -208,33 +217,7 @@ impl ConsumerWorker {
         if std::mem::take(&mut self.requested_records) > 0 {
             self.input.set_paused(now, true);
         }
-        Ok(moved)
-    }
-
-    pub fn commit_after_seek(&mut self, partitions: Vec<NamedPartition>) {
-        self.seeks_to_commit.retain(|old| !partitions.contains(old));
-        self.seeks_to_commit.extend(partitions);
-    }
-
-    /// The start, the end and a time become an offset only when the leader has responded.
-    fn commit_finished_seeks(&mut self) {
-        let ConsumerInput::Member(member) = &mut self.input else {
-            return;
-        };
-        if self.seeks_to_commit.is_empty() {
-            return;
-        }
-
-        let waiting = std::mem::take(&mut self.seeks_to_commit);
-        for owned in member.assignment() {
-            let partition = (owned.topic, owned.partition);
-            if waiting.contains(&partition) {
-                match owned.position {
-                    Some(_) => member.commit(),
-                    None => self.seeks_to_commit.push(partition),
-                }
-            }
-        }
+        Ok(())
     }
 
     /// Closes cleanly, after seeking back to the first unprocessed record.
@@ -253,7 +236,11 @@ impl ConsumerWorker {
     pub fn step(&mut self, now: Time) -> bool {
         self.has_more_work = false;
         let mut changed = self.handle_notices(now);
-        self.commit_finished_seeks();
+        if let (ConsumerInput::Member(member), ConsumerMode::Group(plan)) =
+            (&mut self.input, &self.plan.reads)
+        {
+            self.moves.follow(member, self.number, plan.reset);
+        }
         if self.state == ConsumerState::Running {
             changed |= self.process_due(now);
         } else if self.state == ConsumerState::Paused {
@@ -348,6 +335,7 @@ impl ConsumerWorker {
         while let Some(notice) = self.input.poll_notice(now) {
             any = true;
             self.print_notice(&notice);
+            self.moves.on_notice(&notice);
             if matches!(notice, ConsumerNotice::Assigned(_)) {
                 // A member that was removed, as by a live reset, has recovered.
                 self.last_error

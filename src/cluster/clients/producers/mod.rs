@@ -484,7 +484,7 @@ impl RunningProducers {
             self.closed_clients.push(OwnClientId::Single(single.number));
         }
         let number = self.next_id();
-        let links = client_config(&self.bootstrap, "klar-produce");
+        let links = client_config(&self.bootstrap, klar_model::SINGLE_RECORD_CLIENT_ID);
         let machine = ProducerConfig::new(links, &settings).and_then(|config| {
             let config = ProducerConfig {
                 linger_ms: 0,

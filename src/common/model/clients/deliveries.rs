@@ -10,7 +10,7 @@ use std::sync::Arc;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::{ClientProcess, Isolation};
+use crate::{ClientProcess, Isolation, SeekDirection};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -77,6 +77,9 @@ pub struct PartitionDeliveries {
     pub events: Vec<DeliveryEvent>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_reset: Option<ReadSinceReset>,
+    /// When a reset last moved the committed offset, or an application committed a lower one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_move: Option<(Time, SeekDirection)>,
 }
 
 /// What a group has done in a partition since its last live reset.
@@ -161,7 +164,7 @@ pub enum RefetchReason {
     Rebalance,
     /// The same consumer went back on a new connection.
     Reconnect,
-    /// The consumer went back on the same connection, as it does to retry, to pause and after a rebalance.
+    /// The consumer went back on the same connection, as it does to retry and to pause.
     Seek,
 }
 

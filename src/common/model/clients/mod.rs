@@ -21,5 +21,6 @@ pub(crate) mod run_facts;
 pub(crate) mod runs;
 pub(crate) mod share_consumers;
 pub(crate) mod share_groups;
+pub(crate) mod topic_events;
 pub(crate) mod transactions;
 pub(crate) mod waiting_sends;

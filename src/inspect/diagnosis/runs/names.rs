@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::Time;
 use klar_libraries::client_ids::connector_of;
 use klar_model::{
-    ActivityProducer, ActivityQuery, ClientActivity, ClientRun, ClusterSnapshot, DeliveryClient,
-    RunId, one_line,
+    ActivityProducer, ActivityQuery, ClientActivity, ClientRun, ClusterSnapshot,
+    ConnectionSnapshot, DeliveryClient, RunId, one_line,
 };
 
 use super::tracker::name_of;
-use crate::flow::{base_groups, chosen_name, is_proxy_address, is_specific_program, program_name};
+use crate::flow::{
+    base_groups, chosen_name, id_or_program, is_proxy_address, is_specific_program, program_name,
+};
 use crate::only;
 
 pub struct RunNames<'a> {
@@ -190,6 +192,36 @@ impl<'a> RunNames<'a> {
         query.run.is_none_or(|id| producer.run == Some(id))
             && query.application.as_ref().is_none_or(has_name)
     }
+}
+
+/// The name that the user chose for a group member, or else its program, if all connections that could be its own agree.
+pub fn member_name<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &str,
+    instance: Option<&'a str>,
+    client_id: &'a str,
+) -> &'a str {
+    let is_candidate = |connection: &&ConnectionSnapshot| {
+        let groups = &connection.contact.activity.groups;
+        connection.client_id == client_id && groups.iter().any(|name| name == group)
+    };
+
+    // A member that has left may have only closed connections.
+    let is_connected = snapshot
+        .connections
+        .iter()
+        .any(|connection| is_candidate(&connection));
+    let connections = if is_connected {
+        &snapshot.connections
+    } else {
+        &snapshot.gone
+    };
+    let programs = connections
+        .iter()
+        .filter(is_candidate)
+        .map(ConnectionSnapshot::program);
+    let program = only(BTreeSet::from_iter(programs)).flatten();
+    instance.unwrap_or_else(|| id_or_program(client_id, program))
 }
 
 fn is_behind_proxy(run: &ClientRun) -> bool {

@@ -1,9 +1,9 @@
-//! Stores a snapshot's health memory and runs as their difference from those of the snapshot before.
+//! Stores a snapshot's health memory and its lists of shared items as their difference from those of the snapshot before.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_model::{ClientRun, GroupMemory, HealthMemory, RememberedProblem};
+use klar_model::{GroupMemory, HealthMemory, RememberedProblem};
 use serde::{Deserialize, Serialize};
 
 use super::reader::resolve_all;
@@ -35,7 +35,7 @@ impl HealthMemoryDelta {
 }
 
 /// `None` if nothing has changed.
-pub fn run_delta(old: &[Arc<ClientRun>], new: &[Arc<ClientRun>]) -> Option<ListDelta<ClientRun>> {
+pub fn list_delta<T>(old: &[Arc<T>], new: &[Arc<T>]) -> Option<ListDelta<T>> {
     let is_same = old.iter().map(Arc::as_ptr).eq(new.iter().map(Arc::as_ptr));
     (!is_same).then(|| ListDelta::between(old, new))
 }

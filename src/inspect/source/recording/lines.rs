@@ -6,9 +6,10 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_model::{
     ActivityEntry, ActivityList, BrokerFiles, BrowseRow, BrowseSnapshot, ClientRun, ClusterEvent,
-    ClusterSnapshot, ConsumerOutput, FocusedRecordFields, GroupSnapshot, OutputLine, RecordLane,
-    RecordLookup, RegistrySnapshot, RequestDetail, SearchSlot, SegmentDetail, ShareGroupSnapshot,
-    SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest, TrafficPage, TrafficQuery,
+    ClusterSnapshot, ConsumerOutput, FocusedRecordFields, GroupSnapshot, OutputLine, RecentRecords,
+    RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SearchSlot, SegmentDetail,
+    ShareGroupSnapshot, SharePartitionSnapshot, TopicEvent, TopicLabels, TopicSnapshot,
+    TracedRequest, TrafficPage, TrafficQuery,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::ser::{CompactFormatter, Formatter};
@@ -116,6 +117,10 @@ pub struct StoredSnapshot {
     pub deliveries: Option<DeliveryDelta>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<ListDelta<ClientRun>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_events: Option<ListDelta<TopicEvent>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recent_records: Option<ListDelta<RecentRecords>>,
     pub rest: ClusterSnapshot,
 }
 

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::ser::{self, Serializer};
 
 use super::deliveries::DeliveryDelta;
-use super::health::{HealthMemoryDelta, run_delta};
+use super::health::{HealthMemoryDelta, list_delta};
 use super::security::RepeatedSecurityLists;
 
 /// The allocator's overhead per allocation.
@@ -47,6 +47,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
     let lists = snapshot.topics.len() + snapshot.groups.len() + snapshot.lanes.len();
     let lists = lists + snapshot.transactions.len() + traced_requests(snapshot).len();
     let lists = lists + snapshot.share_groups.len();
+    let lists = lists + snapshot.topic_events.len() + snapshot.recent_records.len();
     let query = snapshot.traffic.iter().flat_map(|traffic| &traffic.view);
     let queries: usize = query.map(|(query, _)| of(query)).sum();
     let own = of(&(
@@ -137,9 +138,12 @@ pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usi
     }
     let health = HealthMemoryDelta::between(&neighbour.health_memory, &snapshot.health_memory);
     bytes += health.as_ref().map_or(0, of);
-    bytes += run_delta(&neighbour.runs, &snapshot.runs)
+    bytes += list_delta(&neighbour.runs, &snapshot.runs)
         .as_ref()
         .map_or(0, of);
+    let events = list_delta(&neighbour.topic_events, &snapshot.topic_events);
+    let records = list_delta(&neighbour.recent_records, &snapshot.recent_records);
+    bytes += events.as_ref().map_or(0, of) + records.as_ref().map_or(0, of);
     let deliveries = DeliveryDelta::between(&neighbour.deliveries, &snapshot.deliveries);
     bytes += deliveries.as_ref().map_or(0, of);
     bytes += of_one(&snapshot.record, &neighbour.record);

@@ -10,9 +10,10 @@ use klar_base::wall_clock::WallTime;
 use klar_model::{
     ActivityEntry, BrokerFiles, BrowseRow, ClusterEvent, ClusterSnapshot, FocusedRecordFields,
     GroupSnapshot, HealthMemory, MAX_ACTIVITY_ENTRIES, MAX_ENDED_PROBLEMS, MAX_LASTING_PROBLEMS,
-    MAX_OUTPUT_LINES, MAX_RUNS, MAX_TRAFFIC_ROWS, OWN_WINDOW, OutputLine, PREVIEWED_CELLS,
-    RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail, ShareGroupSnapshot,
-    SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest, one_line,
+    MAX_OUTPUT_LINES, MAX_RECENT_PARTITIONS, MAX_RUNS, MAX_TOPIC_EVENTS, MAX_TRAFFIC_ROWS,
+    OWN_WINDOW, OutputLine, PREVIEWED_CELLS, RecordLane, RecordLookup, RegistrySnapshot,
+    RequestDetail, SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels,
+    TopicSnapshot, TracedRequest, one_line,
 };
 
 use super::health::HealthMemoryDelta;
@@ -274,6 +275,8 @@ impl RecordingLoader {
         rest.health_memory = Arc::clone(&before.health_memory);
         rest.runs = Arc::clone(&before.runs);
         rest.deliveries = Arc::clone(&before.deliveries);
+        rest.topic_events.clone_from(&before.topic_events);
+        rest.recent_records.clone_from(&before.recent_records);
 
         if let Some(delta) = &snapshot.health {
             self.bytes += memory_size::of(delta);
@@ -282,6 +285,16 @@ impl RecordingLoader {
         if let Some(delta) = &snapshot.runs {
             self.bytes += memory_size::of(delta);
             rest.runs = Arc::new(delta.apply(&before.runs, MAX_RUNS, "run")?);
+        }
+        if let Some(delta) = &snapshot.topic_events {
+            self.bytes += memory_size::of(delta);
+            rest.topic_events =
+                delta.apply(&before.topic_events, MAX_TOPIC_EVENTS, "topic event")?;
+        }
+        if let Some(delta) = &snapshot.recent_records {
+            self.bytes += memory_size::of(delta);
+            let before = &before.recent_records;
+            rest.recent_records = delta.apply(before, MAX_RECENT_PARTITIONS, "recent partition")?;
         }
         if let Some(delta) = snapshot.deliveries.take() {
             self.bytes += memory_size::of(&delta);

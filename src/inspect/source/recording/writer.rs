@@ -7,11 +7,11 @@ use std::sync::{Arc, Weak};
 
 use klar_model::{
     BrowseSnapshot, ClientRun, ClusterSnapshot, ConsumerOutput, DeliverySnapshot, HealthMemory,
-    SecuritySnapshot, ShareGroupSnapshot, TrafficPage,
+    RecentRecords, SecuritySnapshot, ShareGroupSnapshot, TopicEvent, TrafficPage,
 };
 
 use super::deliveries::DeliveryDelta;
-use super::health::{HealthMemoryDelta, run_delta};
+use super::health::{HealthMemoryDelta, list_delta};
 use super::lines::{
     DetailPart, RecordingLine, RecordingLineWriter, StoredAppendix, StoredDetails, StoredSnapshot,
 };
@@ -31,6 +31,8 @@ pub struct PartIndex {
     health_before: Arc<HealthMemory>,
     runs_before: Arc<Vec<Arc<ClientRun>>>,
     deliveries_before: Arc<DeliverySnapshot>,
+    topic_events_before: Vec<Arc<TopicEvent>>,
+    recent_records_before: Vec<Arc<RecentRecords>>,
 }
 
 impl PartIndex {
@@ -99,10 +101,15 @@ impl PartIndex {
         let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
         let health = HealthMemoryDelta::between(&self.health_before, &snapshot.health_memory);
         self.health_before = Arc::clone(&snapshot.health_memory);
-        let runs = run_delta(&self.runs_before, &snapshot.runs);
+        let runs = list_delta(&self.runs_before, &snapshot.runs);
         self.runs_before = Arc::clone(&snapshot.runs);
         let deliveries = DeliveryDelta::between(&self.deliveries_before, &snapshot.deliveries);
         self.deliveries_before = Arc::clone(&snapshot.deliveries);
+        let topic_events = list_delta(&self.topic_events_before, &snapshot.topic_events);
+        self.topic_events_before.clone_from(&snapshot.topic_events);
+        let recent_records = list_delta(&self.recent_records_before, &snapshot.recent_records);
+        self.recent_records_before
+            .clone_from(&snapshot.recent_records);
 
         let share_groups = snapshot.share_groups.iter();
         let share_groups = share_groups.map(|group| self.index_share_group(group, lines));
@@ -113,6 +120,8 @@ impl PartIndex {
             health,
             runs,
             deliveries,
+            topic_events,
+            recent_records,
             at: frame.at,
             seen: frame.seen.as_time(),
             unseen_before: frame.unseen_before,
@@ -134,6 +143,8 @@ impl PartIndex {
                 health_memory: Arc::default(),
                 runs: Arc::default(),
                 deliveries: Arc::default(),
+                topic_events: Vec::new(),
+                recent_records: Vec::new(),
                 // These and the traced requests are stored only by `index_details`.
                 browse: None,
                 record_labels: Vec::new(),

@@ -3,13 +3,16 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::offset_gaps::offsets_in_range;
 use klar_broker::PartitionKey;
-use klar_model::DeliveryClient;
+use klar_model::{DeliveryClient, RecentAppend, RecentRecords};
 
 use super::DeliveryLedger;
 use crate::recent_ranges::RecentRanges;
+
+/// How many of a partition's last offsets are listed with their producer.
+const MAX_RECENT_APPENDS: i64 = 24;
 
 /// Consecutive offsets about which the ledger knows the same.
 #[derive(Debug, Clone, Default)]
@@ -56,6 +59,28 @@ impl DeliveryLedger {
             }
         }
         ranges
+    }
+
+    /// The writers and readers of a partition's newest records; `None` if nothing is known about it.
+    pub fn recent_records(&self, topic: &str, partition: PartitionIndex) -> Option<RecentRecords> {
+        let key = (self.topics.get(topic)?.id, partition.0);
+        let ledger = self.partitions.get(&key)?;
+
+        let first = Offset(ledger.log.end.0 - MAX_RECENT_APPENDS).max(ledger.log.start);
+        let appends = self.appends(key, first..ledger.log.end).into_iter();
+        let appends = appends.filter_map(|range| {
+            Some(RecentAppend {
+                offsets: range.offsets,
+                time: range.time?,
+                client: range.producer?,
+            })
+        });
+        Some(RecentRecords {
+            topic: topic.to_owned(),
+            partition,
+            appends: appends.collect(),
+            readers: ledger.recent_readers(),
+        })
     }
 
     /// Whether the record at this offset is known to belong to a transaction that has not ended.

@@ -1,0 +1,232 @@
+//! What has happened to a topic, as those who did it have reported it. Nothing here compares snapshots.
+//!
+//! It merges three sources: the snapshot's topic events, the cluster's events, and the deliveries. A source that an
+//! older klar or a remote cluster lacks yields nothing. `records` has the facts of single records.
+
+mod records;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{PartitionIndex, Time};
+use klar_model::{
+    ClusterSnapshot, DeliveryEvent, DeliveryEventKind, EventKind, PartitionDeliveries,
+    RefetchReason, SeekDirection, SkipReason, TopicEvent, TopicEventKind,
+};
+
+pub use self::records::{
+    AppendingClient, FetchedRecord, RecordAppend, SkippedRecords, append_of, sent_to_application,
+    sent_to_member, skipped_by_group,
+};
+
+/// The effects of one action, such as a seek in several partitions, arrive within this time.
+const SAME_ACTION_US: u64 = 1_000_000;
+/// The cluster notices a change of a group's members within this time.
+const MAX_MEMBER_DELAY_US: u64 = 2_000_000;
+/// A member that a live reset has removed is taken to join again within this time.
+const MAX_REJOIN_US: u64 = 15_000_000;
+
+/// An event before its topic and group are filled in.
+type PartitionEvent = (Time, Option<PartitionIndex>, TopicEventKind);
+
+/// The events after `since` that concern the topic as a whole, or this group in it. The oldest comes first, and those of
+/// one action are merged.
+pub fn events_since(
+    snapshot: &ClusterSnapshot,
+    topic: &str,
+    group: Option<&str>,
+    since: Time,
+) -> Vec<TopicEvent> {
+    let deliveries = group.and_then(|group| snapshot.deliveries.group(group));
+    let deliveries = deliveries.map_or(&[][..], |group| group.of_topic(topic));
+    let (since, of_cluster) = cluster_events(snapshot, topic, since);
+
+    let reported = snapshot.topic_events.iter().filter(|event| {
+        event.topic == topic && (event.group.is_none() || event.group.as_deref() == group)
+    });
+    let mut events = Vec::from_iter(reported.map(|event| TopicEvent::clone(event)));
+    remove_rejoins(&mut events, deliveries);
+
+    let of_group = deliveries.iter().flat_map(|delivered| moves(delivered));
+    let of_group = of_group.chain(overtaking(snapshot, deliveries, since));
+    let of_cluster = of_cluster.into_iter().map(|event| (None, event));
+    let derived = of_cluster.chain(of_group.map(|event| (group, event)));
+    let derived = derived.filter(|(_, (time, ..))| *time > since);
+    events.extend(derived.map(|(group, (time, partition, kind))| TopicEvent {
+        time,
+        topic: topic.to_owned(),
+        group: group.map(str::to_owned),
+        partitions: Vec::from_iter(partition),
+        kind,
+    }));
+
+    events.retain(|event| event.time > since);
+    events.sort_by_key(|event| event.time);
+    merge_actions(events)
+}
+
+/// The event that a caption reports. Where a consumer started is only a detail of its joining.
+pub fn newest(events: &[TopicEvent]) -> Option<&TopicEvent> {
+    events.iter().rfind(|event| {
+        !matches!(
+            event.kind,
+            TopicEventKind::StartedWithoutOffset { .. } | TopicEventKind::Unknown
+        )
+    })
+}
+
+/// Also returns the later of `since` and the deletion of an earlier topic with this name.
+fn cluster_events(
+    snapshot: &ClusterSnapshot,
+    topic: &str,
+    since: Time,
+) -> (Time, Vec<PartitionEvent>) {
+    let mut begin = since;
+    let mut events = Vec::new();
+    for event in snapshot.events.iter().filter(|event| event.time > since) {
+        let Some((_, partition)) = event.kind.topic().filter(|(name, _)| *name == topic) else {
+            continue;
+        };
+        match event.kind {
+            EventKind::TopicDeleted { .. } => begin = event.time,
+            EventKind::PartitionsAdded { from, to, .. } => {
+                events.push((
+                    event.time,
+                    None,
+                    TopicEventKind::PartitionsAdded { from, to },
+                ));
+            }
+            EventKind::ReassignmentBegan { .. } => {
+                events.push((event.time, partition, TopicEventKind::ReassignmentBegan));
+            }
+            _ => {}
+        }
+    }
+    (begin, events)
+}
+
+/// A partition's resets, and the seeks of applications. klar's own consumers report theirs.
+fn moves(delivered: &PartitionDeliveries) -> impl Iterator<Item = PartitionEvent> {
+    let seeks = delivered.events.iter().filter_map(application_seek);
+    let seeks = seeks.map(|(time, direction)| {
+        (
+            time,
+            TopicEventKind::Sought {
+                consumer: None,
+                direction,
+            },
+        )
+    });
+    let moved = delivered
+        .last_move
+        .map(|(time, direction)| (time, TopicEventKind::OffsetMoved { direction }));
+    seeks
+        .chain(moved)
+        .map(|(time, kind)| (time, Some(delivered.partition), kind))
+}
+
+fn application_seek(event: &DeliveryEvent) -> Option<(Time, SeekDirection)> {
+    if event.client.as_ref()?.is_own {
+        return None;
+    }
+
+    match event.kind {
+        DeliveryEventKind::Skipped(SkipReason::Seek) => Some((event.time, SeekDirection::Forward)),
+        // Consumers also fetch uncommitted records again when they retry or resume.
+        DeliveryEventKind::FetchedAgain {
+            reason: RefetchReason::Seek,
+            last,
+            ..
+        } if event.committed > Some(event.offsets.start) => Some((last, SeekDirection::Back)),
+        DeliveryEventKind::Skipped(_) | DeliveryEventKind::FetchedAgain { .. } => None,
+    }
+}
+
+/// It has the time at which the losses began, so that retention that goes on deleting does not hide every other event.
+fn overtaking(
+    snapshot: &ClusterSnapshot,
+    deliveries: &[Arc<PartitionDeliveries>],
+    since: Time,
+) -> Option<PartitionEvent> {
+    let is_loss = |event: &&DeliveryEvent| {
+        event.time > since && event.kind == DeliveryEventKind::Skipped(SkipReason::Retention)
+    };
+    let first_losses = deliveries.iter().filter_map(|delivered| {
+        Some((delivered.partition, delivered.events.iter().find(is_loss)?))
+    });
+    let first_losses = BTreeMap::from_iter(first_losses);
+    let noticed = first_losses.values().map(|loss| loss.time).min()?;
+
+    // The deliveries renew the time of a loss that grows.
+    let deletion = snapshot
+        .events
+        .iter()
+        .filter(|event| event.time < noticed)
+        .find(|event| {
+            let EventKind::SegmentsDeleted {
+                topic,
+                partition,
+                log_start,
+                ..
+            } = &event.kind
+            else {
+                return false;
+            };
+            let loss = first_losses
+                .get(partition)
+                .filter(|_| *topic == deliveries[0].topic);
+            loss.is_some_and(|loss| {
+                loss.offsets.start < *log_start && *log_start <= loss.offsets.end
+            })
+        });
+    let began = deletion.map_or(noticed, |event| event.time);
+    Some((began, None, TopicEventKind::Overtaken))
+}
+
+/// A live reset removes the members, which then join again. That is part of the reset, and must not hide it.
+fn remove_rejoins(events: &mut Vec<TopicEvent>, deliveries: &[Arc<PartitionDeliveries>]) {
+    let resets = deliveries
+        .iter()
+        .filter_map(|delivered| delivered.since_reset);
+    let Some(last) = resets.max_by_key(|followed| followed.reset) else {
+        return;
+    };
+
+    let removals = last.reset..last.reset.plus_us(MAX_MEMBER_DELAY_US);
+    let has_removed = events.iter().any(|event| {
+        matches!(event.kind, TopicEventKind::Left { .. }) && removals.contains(&event.time)
+    });
+    if !has_removed {
+        return;
+    }
+
+    let timeout = last.reset.plus_us(MAX_REJOIN_US);
+    let end = last
+        .assigned
+        .map_or(timeout, |assigned| assigned.plus_us(SAME_ACTION_US));
+    events.retain(|event| match event.kind {
+        TopicEventKind::Left { .. } => !removals.contains(&event.time),
+        TopicEventKind::Joined { .. } => !(last.reset..end).contains(&event.time),
+        _ => true,
+    });
+}
+
+fn merge_actions(events: Vec<TopicEvent>) -> Vec<TopicEvent> {
+    let mut merged: Vec<TopicEvent> = Vec::new();
+    for mut event in events {
+        let same = merged.iter().rposition(|earlier| {
+            earlier.kind == event.kind && event.time.since_us(earlier.time) < SAME_ACTION_US
+        });
+        if let Some(index) = same {
+            let later = std::mem::replace(&mut event.partitions, merged.remove(index).partitions);
+            event.partitions.extend(later);
+        }
+        merged.push(event);
+    }
+
+    for event in &mut merged {
+        event.partitions.sort_unstable();
+        event.partitions.dedup();
+    }
+    merged
+}
