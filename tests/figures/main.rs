@@ -1,11 +1,12 @@
 //! Checks every figure against what really happened, in seeded days of a developer on three brokers.
 //!
 //! `steps` chooses a day, `day` takes its steps with the test's own clients, and `model` keeps what those were
-//! acknowledged and received. After each step, `window` and `ctl` compare what klar shows with the model.
+//! acknowledged and received. After each step, `window`, `captions` and `ctl` compare what klar shows with the model.
 //! docs/internals/testing.md lists the environment variables.
 
 #![allow(clippy::unwrap_used)]
 
+mod captions;
 mod client;
 mod comparison;
 #[allow(dead_code)]
@@ -15,6 +16,7 @@ mod consumer;
 mod ctl;
 mod day;
 mod model;
+mod recent_records;
 mod run;
 mod steps;
 mod window;

@@ -10,7 +10,7 @@ use proptest::strategy::ValueTree;
 use crate::comparison::{FigureComparison, FigureTally};
 use crate::day::DeveloperDay;
 use crate::steps::{DayStep, day_of};
-use crate::{ctl, window};
+use crate::{captions, ctl, window};
 
 /// How long klar may take to show the truth before a test fails.
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -101,6 +101,7 @@ impl DayRun<'_> {
         let mut day = DeveloperDay::begin();
         for (turn, &step) in steps.iter().enumerate() {
             self.taken.push(step);
+            let before = captions::BeforeStep::of(&day);
             if let DayStep::Reset(group, target) = step {
                 self.compare(|found| window::compare_reset_preview(&day, group, target, found))?;
                 day.stop_consumer(group);
@@ -111,6 +112,7 @@ impl DayRun<'_> {
             day.take(step);
 
             self.compare(|found| window::compare_views(&day, found))?;
+            self.compare(|found| captions::compare(&day, &before, step, found))?;
             self.compare(|found| window::compare_timelines(&day, turn, found))?;
             if step == DayStep::RestartKlar {
                 self.compare(|found| ctl::compare_activity(&day, found))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextFormat, TextWrapping};
 use egui::{
-    Color32, FontId, Galley, Label, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
+    Color32, FontId, Galley, Id, Label, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
     UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
@@ -53,7 +53,13 @@ impl CardText {
     }
 
     /// Draws it without a margin, in the largest fonts that fit. If none does, it scrolls. A warning takes the note's place.
-    pub fn draw_lines(&self, ui: &mut Ui, area: Rect, warning: Option<(String, Color32)>) {
+    /// Returns the id of the first paragraph's label.
+    pub fn draw_lines(
+        &self,
+        ui: &mut Ui,
+        area: Rect,
+        warning: Option<(String, Color32)>,
+    ) -> Option<Id> {
         let theme = ColorTheme::of(ui);
         let (note, ink) = warning.unwrap_or_else(|| (self.note.clone(), theme.muted));
         let parts = [
@@ -90,10 +96,14 @@ impl CardText {
             .min_scrolled_height(0.0)
             .show(ui, |ui| {
                 ui.spacing_mut().item_spacing.y = gap;
+                let mut first = None;
                 for paragraph in paragraphs {
-                    ui.add(Label::new(paragraph).selectable(false));
+                    let label = ui.add(Label::new(paragraph).selectable(false));
+                    first.get_or_insert(label.id);
                 }
-            });
+                first
+            })
+            .inner
     }
 }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use egui_kittest::kittest::Queryable;
+use egui::accesskit::Live;
+use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{FaultCards, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_base::offset_gaps::{GapKind, OffsetGaps};
@@ -81,6 +82,15 @@ fn set_deliveries(snapshot: &mut ClusterSnapshot, deleted_unfetched: u64) {
                 partition: partition.index,
                 is_exact: true,
                 deleted_unfetched,
+                events: Vec::from_iter((deleted_unfetched > 0).then(|| DeliveryEvent {
+                    time: snapshot.time,
+                    kind: DeliveryEventKind::Skipped(SkipReason::Retention),
+                    offsets: Offset::ZERO..Offset(deleted_unfetched.cast_signed()),
+                    records: deleted_unfetched,
+                    committed: None,
+                    client: None,
+                    sent_before: None,
+                })),
                 ..PartitionDeliveries::default()
             })
         });
@@ -95,12 +105,26 @@ fn billing(snapshot: &mut ClusterSnapshot) -> &mut GroupSnapshot {
     Arc::make_mut(&mut snapshot.groups[0])
 }
 
+fn report(snapshot: &mut ClusterSnapshot, partitions: &[i32], kind: TopicEventKind) {
+    snapshot.topic_events.push(Arc::new(TopicEvent {
+        time: snapshot.time,
+        topic: "orders".into(),
+        group: Some("billing".into()),
+        partitions: partitions.iter().copied().map(PartitionIndex).collect(),
+        kind,
+    }));
+}
+
 fn move_third_member(snapshot: &mut ClusterSnapshot, by: i64) {
     billing(snapshot).offsets[2].committed += by;
-    *snapshot.consumers[2].partitions[0]
-        .position
-        .as_mut()
-        .unwrap() += by;
+    let direction = SeekDirection::between(Offset::ZERO, Offset(by)).unwrap();
+    report(snapshot, &[2], TopicEventKind::OffsetMoved { direction });
+}
+
+fn pause_third_member(snapshot: &mut ClusterSnapshot) {
+    snapshot.consumers[2].state = ConsumerState::Paused;
+    let consumer = snapshot.consumers[2].id;
+    report(snapshot, &[], TopicEventKind::Paused { consumer });
 }
 
 fn report_kill(snapshot: &mut ClusterSnapshot, id: i32) {
@@ -116,9 +140,7 @@ fn report_kill(snapshot: &mut ClusterSnapshot, id: i32) {
 #[test]
 fn the_card_follows_a_pause_two_seeks_a_kill_and_a_resumption() {
     let mut stage = CaptionStage::with_members();
-    stage.after(2, |snapshot| {
-        snapshot.consumers[2].state = ConsumerState::Paused
-    });
+    stage.after(2, pause_third_member);
     stage.expect("Consumer 3 is paused, so 40 records wait in partition 2.");
 
     stage.after(2, |snapshot| move_third_member(snapshot, -10));
@@ -128,17 +150,15 @@ fn the_card_follows_a_pause_two_seeks_a_kill_and_a_resumption() {
     stage.after(2, |snapshot| move_third_member(snapshot, 20));
     stage.expect("billing was moved forward in partition 2");
 
-    // Reading one record is no seek.
-    stage.after(20, |snapshot| {
-        move_third_member(snapshot, 1);
-        snapshot.consumers[2].records += 1;
-    });
+    stage.after(20, |snapshot| billing(snapshot).offsets[2].committed += 1);
     stage.expect("Consumer 3 is paused, so 29 records wait");
 
     stage.after(2, |snapshot| report_kill(snapshot, 1));
     stage.expect("Watch it in Brokers");
     stage.after(2, |snapshot| {
-        snapshot.consumers[2].state = ConsumerState::Running
+        snapshot.consumers[2].state = ConsumerState::Running;
+        let consumer = snapshot.consumers[2].id;
+        report(snapshot, &[], TopicEventKind::Resumed { consumer });
     });
     stage.expect("Consumer 3 resumed.");
     stage.after(20, |_| {});
@@ -149,7 +169,11 @@ fn the_card_follows_a_pause_two_seeks_a_kill_and_a_resumption() {
 #[test]
 fn members_that_slow_down_leave_and_join_are_named() {
     let mut stage = CaptionStage::with_members();
-    stage.after(0, |snapshot| snapshot.consumers[0].plan.rate = 10.0);
+    stage.after(0, |snapshot| {
+        snapshot.consumers[0].plan.rate = 10.0;
+        let consumer = snapshot.consumers[0].id;
+        report(snapshot, &[], TopicEventKind::SpeedChanged { consumer });
+    });
     stage.expect("Consumer 1 now reads at most 10 records/s.");
     for _ in 0..20 {
         stage.after(1, |snapshot| {
@@ -165,30 +189,52 @@ fn members_that_slow_down_leave_and_join_are_named() {
     );
 
     let all = billing(&mut stage.snapshot).members.clone();
-    stage.after(1, |snapshot| snapshot.consumers[2].member = None);
     stage.after(1, |snapshot| {
         let members = &mut billing(snapshot).members;
         let left = members.remove(2);
         members[1].assigned.extend(left.assigned);
+        let name = "Consumer 3".into();
+        report(snapshot, &[2], TopicEventKind::Left { name });
     });
     stage.expect("Consumer 3 is no longer in billing. Consumer 2 took over partition 2.");
 
     stage.after(2, |snapshot| billing(snapshot).members.clear());
     stage.expect("billing has no members, and 84 records wait in partitions 0, 1 and 2.");
-    stage.after(2, |snapshot| billing(snapshot).members = all);
+    stage.after(2, |snapshot| {
+        let member_id = all[0].id.clone();
+        billing(snapshot).members = all;
+        report(snapshot, &[], TopicEventKind::Joined { member_id });
+    });
     stage.expect("Consumer 1 joined billing, and got partition 0.");
 }
 
 #[test]
 fn retention_is_reported_in_records_and_does_not_hide_what_follows() {
     let mut stage = CaptionStage::with_members();
-    stage.after(2, |snapshot| set_deliveries(snapshot, 7));
+    stage.after(2, |snapshot| {
+        set_deliveries(snapshot, 7);
+        let deletion = EventKind::SegmentsDeleted {
+            topic: "orders".into(),
+            partition: PartitionIndex(0),
+            log_start: Offset(7),
+            bytes: 700,
+            cause: String::new(),
+        };
+        push_event(snapshot, snapshot.time, None, deletion);
+    });
     stage.expect("overtook billing: 21 records were deleted");
 
     stage.after(2, |snapshot| {
         let partitions = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
         partitions.push(partitions[2].clone());
         partitions[3].index.0 = 3;
+        let added = EventKind::PartitionsAdded {
+            topic: "orders".into(),
+            from: 3,
+            to: 4,
+            cause: String::new(),
+        };
+        push_event(snapshot, snapshot.time, None, added);
     });
     stage.after(2, |snapshot| set_deliveries(snapshot, 9));
     stage.expect("orders went from 3 to 4 partitions.");
@@ -281,7 +327,17 @@ fn a_reassignment_replaces_an_older_report_and_moves_nothing() {
         Arc::make_mut(orders.unwrap()).partitions[0].removing = brokers.to_vec();
     };
 
-    stage.after(2, |snapshot| set_removing(snapshot, &[BrokerId(2)]));
+    stage.after(2, |snapshot| {
+        set_removing(snapshot, &[BrokerId(2)]);
+        let began = EventKind::ReassignmentBegan {
+            topic: "orders".into(),
+            partition: PartitionIndex(0),
+            adding: Vec::new(),
+            removing: vec![BrokerId(2)],
+            cause: String::new(),
+        };
+        push_event(snapshot, snapshot.time, None, began);
+    });
     for seconds in [0, 120] {
         stage.after(seconds, |_| {});
         stage.expect("The replicas of partition 0 are being reassigned.");
@@ -329,8 +385,8 @@ fn an_outdated_fault_card_does_not_return() {
 fn idle_partitions_are_counted_only_at_a_rate_that_rules_out_chance() {
     let mut stage = CaptionStage::with_members();
     for (rate, text) in [
-        (1, "orders gets 1.0 records/s, and has 3 partitions."),
-        (8, "orders gets 8.0 records/s in 1 of its 3 partitions."),
+        (1, "It gets 1.0 records/s."),
+        (8, "It gets 8.0 records/s in 1 of them."),
     ] {
         for _ in 0..20 {
             stage.after(1, |snapshot| {
@@ -396,15 +452,45 @@ fn a_lag_without_records_is_explained() {
 }
 
 #[test]
-fn a_new_group_says_where_it_starts() {
+fn only_a_member_without_a_committed_offset_says_where_it_started() {
     let mut stage = CaptionStage::with_members();
     stage.after(2, |snapshot| {
         billing(snapshot).generation = 1;
         billing(snapshot).since = snapshot.time;
     });
-    stage.expect("auto.offset.reset is earliest. Kafka's default is latest.");
+    assert!(!shows(&stage.window, "auto.offset.reset"));
+
+    stage.after(2, |snapshot| {
+        let consumer = snapshot.consumers[0].id;
+        let reset = AutoOffsetReset::Earliest;
+        report(
+            snapshot,
+            &[0],
+            TopicEventKind::StartedWithoutOffset { consumer, reset },
+        );
+    });
+    stage.expect("Consumer 1 found no committed offset for partition 0, and started at the oldest");
     stage.after(20, |_| {});
     assert!(!shows(&stage.window, "auto.offset.reset"));
+}
+
+#[test]
+fn a_new_headline_is_announced_and_its_running_numbers_are_not() {
+    let mut stage = CaptionStage::with_members();
+    let live = |stage: &CaptionStage, text| {
+        stage
+            .window
+            .get_by_label_contains(text)
+            .accesskit_node()
+            .live()
+    };
+
+    stage.after(2, pause_third_member);
+    assert_eq!(live(&stage, "so 40 records wait"), Live::Polite);
+    stage.after(1, |snapshot| billing(snapshot).offsets[2].committed += 1);
+    assert_eq!(live(&stage, "so 39 records wait"), Live::Off);
+    stage.after(1, |snapshot| move_third_member(snapshot, -5));
+    assert_eq!(live(&stage, "billing moved back"), Live::Polite);
 }
 
 #[test]
@@ -462,9 +548,7 @@ fn only_a_caption_that_expires_requests_a_frame() {
         stage.window.output().viewport_output[&egui::ViewportId::ROOT].repaint_delay
     };
     let mut stage = CaptionStage::with_members();
-    stage.after(2, |snapshot| {
-        snapshot.consumers[2].state = ConsumerState::Paused
-    });
+    stage.after(2, pause_third_member);
     assert!(delay(&stage) <= Duration::from_secs(15));
 
     stage.after(20, |_| {});

@@ -10,6 +10,7 @@ mod activity;
 mod applications;
 mod attachment;
 mod broker_page;
+mod caption_events;
 mod captions;
 mod check_status;
 mod cleaner;

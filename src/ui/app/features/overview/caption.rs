@@ -3,12 +3,12 @@
 //! A report that a newer one has replaced does not return.
 
 pub mod broker_checks;
-mod change_text;
-pub mod changes;
+mod event_text;
 
 use std::time::Duration;
 
-use egui::{Align, Color32, Layout, Rect, Ui, UiBuilder, vec2};
+use egui::accesskit::Live;
+use egui::{Align, Color32, Id, Layout, Rect, Ui, UiBuilder, vec2};
 use klar_base::ids::Time;
 use klar_diagnosis::faults::TopicFailover;
 use klar_query::{injections, time_control};
@@ -16,7 +16,6 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, cluster as measure, size, space};
 
 use self::broker_checks::{RetentionDelay, RetentionWatch};
-use self::changes::TopicChanges;
 use super::explanation;
 use super::members::MemberTraffic;
 use super::traffic::{CHANGE_SHOWN_US, FAILURE_SHOWN_US, TopicTraffic};
@@ -29,23 +28,61 @@ const COUNTER_STEP_US: u64 = 1_000_000;
 /// A button's width in heights, roughly. In a narrower card, it takes less room below the text than beside it.
 const BUTTON_ASPECT: f32 = 4.0;
 
+/// What a screen reader was last told.
+#[derive(Debug, Clone, Default)]
+struct AnnouncedCaption {
+    /// When the topic last changed, and the headline without its digits.
+    subject: (Option<Time>, String),
+    /// It is cleared once its numbers have changed.
+    headline: String,
+}
+
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>, rect: Rect) {
-    let changes = view.state.features.get_mut::<TopicChanges>();
-    if changes.observe(view.snapshot, traffic, ui.ctx().cumulative_pass_nr()) {
-        // The traffic was measured before the change was known.
-        ui.ctx().request_repaint();
-    }
     request_repaint_at_expiry(view, traffic);
 
+    let mut area = rect.shrink2(vec2(space::M, space::XS));
+    let (text, warning) = choose_text(ui, view, traffic, rect, &mut area);
+    if let Some(label) = text.draw_lines(ui, area, warning) {
+        announce(view, traffic, label, &text.headline);
+    }
+}
+
+/// A screen reader reads a live label whenever it changes, so it is live only until a counter in it begins to run.
+fn announce(view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>, label: Id, headline: &str) {
+    let announced = view.state.features.get_mut::<AnnouncedCaption>();
+    let subject = (
+        traffic.changed_at,
+        headline.replace(|letter: char| letter.is_ascii_digit(), ""),
+    );
+    if subject.1 != announced.subject.1 || subject.0 > announced.subject.0 {
+        headline.clone_into(&mut announced.headline);
+    } else if announced.headline != headline {
+        announced.headline.clear();
+    }
+    announced.subject = subject;
+
+    if announced.headline == headline {
+        view.ctx
+            .accesskit_node_builder(label, |node| node.set_live(Live::Polite));
+    }
+}
+
+/// Draws the frame and the button, which takes its space from `area`. Returns the text, and a warning for its note's place.
+fn choose_text(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'_>,
+    rect: Rect,
+    area: &mut Rect,
+) -> (CardText, Option<(String, Color32)>) {
     let now_ms = view.wall_time().as_ms();
     let watch = view.state.features.get_mut::<RetentionWatch>();
     let retention = watch.observe(traffic.topic, now_ms);
 
     let theme = ColorTheme::of(ui);
-    let mut area = rect.shrink2(vec2(space::M, space::XS));
     if view.state.lesson.hides_diagnosis {
         draw_frame(ui, rect, theme.line);
-        return CardText::headline(explanation::throughput(traffic)).draw_lines(ui, area, None);
+        return (explanation::size_and_rate(traffic), None);
     }
 
     let has_loss = traffic
@@ -60,8 +97,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
         || rect.width() < measure::MIN_WIDTH_FOR_FAULT_DETAILS
         || status.is_some();
     if let Some(failover) = &traffic.failover {
-        draw_brokers_button(ui, view, traffic, &mut area, is_low);
-        return failover_text(traffic, failover).draw_lines(ui, area, status);
+        draw_brokers_button(ui, view, traffic, area, is_low);
+        return (failover_text(traffic, failover), status);
     }
 
     let warning = status.or_else(|| trouble_note(view, theme));
@@ -71,8 +108,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
         && !is_urgent
         && let Some(text) = explanation::reassignment(traffic)
     {
-        draw_brokers_button(ui, view, traffic, &mut area, is_low);
-        return text.draw_lines(ui, area, warning);
+        draw_brokers_button(ui, view, traffic, area, is_low);
+        return (text, warning);
     }
 
     let has_room = newest.is_none() || traffic.members.iter().any(MemberTraffic::is_paused);
@@ -85,11 +122,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
         let can_apply = delay == RetentionDelay::NextCheck
             && view.profile().controls_brokers
             && !view.state.presenter.is_exporting;
-        if can_apply && card_button(ui, &mut area, true, "Apply retention…") {
+        if can_apply && card_button(ui, area, true, "Apply retention…") {
             view.state.dialog = Some(DialogKind::ApplyRetention(traffic.topic.name.clone()));
         }
     }
-    text.draw_lines(ui, area, warning);
+    (text, warning)
 }
 
 fn draw_brokers_button(
@@ -104,21 +141,17 @@ fn draw_brokers_button(
     }
 }
 
-/// A member's crash or the last change, whichever is newer, unless a broker has failed since.
+/// A member's crash or the newest event, whichever is newer, unless a broker has failed since.
 fn newest_text(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> Option<CardText> {
     if traffic.crashed_at() == traffic.changed_at {
         return explanation::crash(traffic, view.now);
     }
 
-    let (at, change) = view
-        .state
-        .features
-        .get::<TopicChanges>()
-        .latest(traffic.topic, view.now)?;
-    if Some(at) < traffic.changed_at || view.now.since_us(at) >= CHANGE_SHOWN_US {
+    let event = traffic.event.as_ref()?;
+    if Some(event.time) < traffic.changed_at || view.now.since_us(event.time) >= CHANGE_SHOWN_US {
         return None;
     }
-    change_text::describe(change?, traffic)
+    event_text::describe(event, traffic, view.now)
 }
 
 fn failover_text(traffic: &TopicTraffic<'_>, failover: &TopicFailover) -> CardText {
@@ -182,11 +215,7 @@ fn request_repaint_at_expiry(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>)
         return;
     }
 
-    let change = view
-        .state
-        .features
-        .get::<TopicChanges>()
-        .latest(traffic.topic, view.now);
+    let events = traffic.event.iter().chain(&traffic.start);
     let rebalance = traffic.rebalance.and_then(|rebalance| rebalance.ended_at);
     let failover = traffic
         .failover
@@ -201,7 +230,7 @@ fn request_repaint_at_expiry(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>)
         .iter()
         .filter_map(|row| row.repeated.as_ref()?.at);
 
-    let changes = change.map(|(at, _)| at).into_iter().chain(rebalance);
+    let changes = events.map(|event| event.time).chain(rebalance);
     let failures = crashes
         .map(|crash| crash.at)
         .chain(failover)

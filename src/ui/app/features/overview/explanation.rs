@@ -8,9 +8,8 @@ use klar_diagnosis::PartitionAvailability;
 use klar_diagnosis::deliveries::offsets_text;
 use klar_diagnosis::faults::partitions_text;
 use klar_model::amounts::MIN_SHOWN_RATE;
-use klar_model::{AutoOffsetReset, ConsumerMode};
+use klar_model::{AutoOffsetReset, TopicEventKind};
 use klar_query::compaction::percent;
-use klar_query::consumers::AnyConsumer;
 use klar_query::format::{self, pluralize};
 use klar_query::reassignment::{description, is_reassigning};
 
@@ -36,8 +35,12 @@ pub fn whole_seconds(to: Time, from: Time) -> String {
     format!("{} s", format::count(to.since_us(from) / 1_000_000))
 }
 
-/// The most striking fact about the topic.
+/// The most striking fact about the topic, or else a description of it.
 pub fn explain(traffic: &TopicTraffic<'_>, now: Time) -> CardText {
+    striking_fact(traffic, now).unwrap_or_else(|| overview(traffic))
+}
+
+pub fn striking_fact(traffic: &TopicTraffic<'_>, now: Time) -> Option<CardText> {
     let members = || traffic.members.iter();
     let is_overtaken = traffic
         .partitions
@@ -45,13 +48,24 @@ pub fn explain(traffic: &TopicTraffic<'_>, now: Time) -> CardText {
         .any(PartitionTraffic::is_commit_deleted);
     outage(traffic)
         .or_else(|| traffic.awaits_takeover().then(|| crash(traffic, now))?)
+        .or_else(|| frozen_replication(traffic))
         .or_else(|| is_overtaken.then(|| lag_causes::overtaken(traffic))?)
         .or_else(|| members().find_map(|member| lag_causes::paused(traffic, member)))
         .or_else(|| hot_partition(traffic))
         .or_else(|| members().find_map(|member| lag_causes::too_slow(traffic, member)))
         .or_else(|| lag_causes::no_members(traffic))
         .or_else(|| idle_members(traffic))
-        .unwrap_or_else(|| overview(traffic))
+}
+
+fn frozen_replication(traffic: &TopicTraffic<'_>) -> Option<CardText> {
+    let mut partitions = traffic.topic.partitions.iter();
+    let has_followers = partitions.any(|partition| partition.isr.len() > 1);
+    (traffic.is_replication_frozen && has_followers).then(|| {
+        CardText::new(
+            "Replication is frozen, so new records stay on their leaders.".to_owned(),
+            "Consumers and acks=all wait until every replica that is in sync has a record.",
+        )
+    })
 }
 
 /// The partitions that are offline, or else those that reject writes.
@@ -319,53 +333,38 @@ pub fn moved_keys(traffic: &TopicTraffic<'_>, before: usize) -> Option<CardText>
     })
 }
 
-/// How many records the topic gets, and in how many partitions.
-pub fn throughput(traffic: &TopicTraffic<'_>) -> String {
-    let (name, all) = (&traffic.topic.name, traffic.partitions.len());
-    let partitions = pluralize(all as u64, "partition");
-    let used = traffic
-        .partitions
-        .iter()
-        .filter(|row| row.rate >= Some(MIN_SHOWN_RATE))
-        .count();
-    match traffic.rate() {
-        None => format!("{name} has {partitions}."),
-        Some(_) if used == 0 => {
-            format!("{name} has {partitions}, and gets no records at the moment.")
-        }
-        Some(rate) if rate < MIN_RATE_TO_COUNT_PARTITIONS * all as f64 => {
-            let rows = traffic.partitions.iter();
-            let online = rows
-                .filter(|row| row.availability != PartitionAvailability::Offline)
-                .count();
-            let partitions = if online < all {
-                format!("{online} of its {partitions} online")
-            } else {
-                partitions
-            };
-            format!("{name} gets {}, and has {partitions}.", record_rate(rate))
-        }
-        Some(rate) if used == all => {
-            format!("{name} gets {} in {partitions}.", record_rate(rate))
-        }
-        Some(rate) => format!(
-            "{name} gets {} in {used} of its {partitions}.",
-            record_rate(rate)
-        ),
-    }
+/// The rate changes all the time and is no news, so it is never the headline.
+pub fn size_and_rate(traffic: &TopicTraffic<'_>) -> CardText {
+    let all = traffic.partitions.len();
+    let headline = format!(
+        "{} has {}.",
+        traffic.topic.name,
+        pluralize(all as u64, "partition")
+    );
+    let Some(rate) = traffic.rate() else {
+        return CardText::headline(headline);
+    };
+
+    let rows = traffic.partitions.iter();
+    let used = rows.filter(|row| row.rate >= Some(MIN_SHOWN_RATE)).count();
+    let detail = if used == 0 {
+        "It gets no records at the moment.".to_owned()
+    } else if used == all || rate < MIN_RATE_TO_COUNT_PARTITIONS * all as f64 {
+        format!("It gets {}.", record_rate(rate))
+    } else {
+        format!("It gets {} in {used} of them.", record_rate(rate))
+    };
+    CardText::new(headline, detail)
 }
 
-/// Where a new group starts. Only klar's own consumers report their `auto.offset.reset`.
+/// Where a member has started without a committed offset. Only klar's own consumers report that.
 fn group_start(traffic: &TopicTraffic<'_>) -> Option<String> {
-    let member = traffic.members.first()?;
-    let AnyConsumer::Regular(consumer) = member.own? else {
-        return None;
-    };
-    let ConsumerMode::Group(plan) = &consumer.plan.reads else {
+    let start = traffic.start.as_ref()?;
+    let TopicEventKind::StartedWithoutOffset { consumer, reset } = start.kind else {
         return None;
     };
 
-    let place = match plan.reset {
+    let place = match reset {
         AutoOffsetReset::Earliest => {
             "the oldest record: its auto.offset.reset is earliest. Kafka's default is latest"
         }
@@ -373,38 +372,45 @@ fn group_start(traffic: &TopicTraffic<'_>) -> Option<String> {
             "the end: its auto.offset.reset is latest, which is Kafka's default"
         }
     };
-    traffic.is_group_new.then(|| {
-        format!(
-            "Without a committed offset, {} starts at {place}.",
-            member.name
-        )
-    })
+    let scope = if start.partitions.len() < traffic.partitions.len() {
+        format!(" for {}", partitions_text(&start.partitions))
+    } else {
+        String::new()
+    };
+    let name = &traffic.own_member(consumer)?.name;
+    Some(format!(
+        "{name} found no committed offset{scope}, and started at {place}."
+    ))
 }
 
-fn overview(traffic: &TopicTraffic<'_>) -> CardText {
-    // That text needs the note's space too.
-    if group_start(traffic).is_some() {
-        return CardText::new(throughput(traffic), consumers_text(traffic));
-    }
-
-    let (mut keys, mut seen) = (
-        traffic.partitions.iter().flat_map(|row| &row.keys),
-        BTreeSet::new(),
-    );
+/// How the topic's keys are spread, and what that means for the order of its records.
+pub fn order_note(traffic: &TopicTraffic<'_>) -> String {
+    let mut keys = traffic.partitions.iter().flat_map(|row| &row.keys);
+    let mut seen = BTreeSet::new();
     let split = keys
         .clone()
         .find(|key| key.hash.is_some() && !seen.insert(key.hash));
-    let note = match split {
+    match split {
         Some(key) => format!("The key {} is in several partitions, so its records may be read out of order.", key.name),
         None if traffic.partitions.len() == 1 => "One partition keeps all records in order.".to_owned(),
         None if keys.any(|key| key.hash.is_none()) => STICKY_PARTITIONING.to_owned(),
         None => "By default, a key's hash chooses its partition. Kafka keeps the order only within a partition.".to_owned(),
-    };
-    CardText {
-        headline: throughput(traffic),
-        detail: repetitions(traffic).unwrap_or_else(|| consumers_text(traffic)),
-        note: traffic.leadership_return.clone().unwrap_or(note),
     }
+}
+
+fn overview(traffic: &TopicTraffic<'_>) -> CardText {
+    let mut text = size_and_rate(traffic);
+    let consumers = repetitions(traffic).unwrap_or_else(|| consumers_text(traffic));
+    text.detail = format!("{} {consumers}", text.detail)
+        .trim_start()
+        .to_owned();
+
+    // That sentence needs the note's space too.
+    if group_start(traffic).is_none() {
+        let leadership = traffic.leadership_return.clone();
+        text.note = leadership.unwrap_or_else(|| order_note(traffic));
+    }
+    text
 }
 
 pub fn consumers_text(traffic: &TopicTraffic<'_>) -> String {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_diagnosis::deliveries::LagSum;
-use klar_diagnosis::flow::id_or_program;
 use klar_diagnosis::health::HealthState;
+use klar_diagnosis::runs::member_name;
 use klar_model::{
-    ClusterSnapshot, ConsumerMode, ConsumerSnapshot, ConsumerState, GroupLag, GroupMember,
-    GroupSnapshot, MemberProtocol, TopicPartitions,
+    ConsumerMode, ConsumerSnapshot, ConsumerState, GroupLag, GroupSnapshot, MemberProtocol,
+    TopicPartitions,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
@@ -146,23 +146,6 @@ pub fn measure_members<'a>(
     members
 }
 
-/// The name that the user chose, or else the program, if all of the group's connections with that client id agree.
-fn member_name<'a>(snapshot: &'a ClusterSnapshot, group: &str, member: &'a GroupMember) -> &'a str {
-    let connections = snapshot.connections.iter().filter(|one| {
-        one.client_id == member.client_id
-            && one.contact.activity.groups.iter().any(|name| name == group)
-    });
-    let mut programs = connections.map(|one| Some(one.contact.process.as_ref()?.program.as_str()));
-    let program = programs
-        .next()
-        .flatten()
-        .filter(|first| programs.all(|other| other == Some(*first)));
-    member
-        .instance
-        .as_deref()
-        .unwrap_or_else(|| id_or_program(&member.client_id, program))
-}
-
 fn current_members<'a>(
     view: &ViewContext<'a>,
     topic: &str,
@@ -171,12 +154,15 @@ fn current_members<'a>(
 ) -> Vec<MemberTraffic<'a>> {
     let (snapshot, name, health) = (view.snapshot, &group.group, view.state.problems.health());
 
-    let names = Vec::from_iter(
-        group
-            .members
-            .iter()
-            .map(|member| (member_name(snapshot, name, member), member.id.as_str())),
-    );
+    let names = Vec::from_iter(group.members.iter().map(|member| {
+        let label = member_name(
+            snapshot,
+            name,
+            member.instance.as_deref(),
+            &member.client_id,
+        );
+        (label, member.id.as_str())
+    }));
     let members = group
         .members
         .iter()

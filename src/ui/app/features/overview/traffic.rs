@@ -12,17 +12,16 @@ use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_model::{
     ClusterSnapshot, ConsumedRecord, DeliveryEventKind, DeliveryState, GroupLag,
     PartitionDeliveries, PartitionSnapshot, RecordCell, RecordCount, RecordLane, RefetchReason,
-    TopicSnapshot,
+    TopicEvent, TopicEventKind, TopicSnapshot,
 };
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
 use klar_query::history::RebalanceRecord;
 use klar_query::isolation::is_record;
-use klar_query::reported;
+use klar_query::{reported, topic_events};
 use klar_widgets::record_card::RecordCard;
 
 use super::caption::broker_checks::leadership_return;
-use super::caption::changes::TopicChanges;
 use super::members::{MemberCrash, MemberTraffic, measure_members};
 use crate::components::what_if::state::WhatIfState;
 use crate::context::ViewContext;
@@ -97,17 +96,6 @@ impl PartitionTraffic<'_> {
         )
     }
 
-    /// Whether every offset is known to hold a record that consumers get.
-    pub fn has_only_records(&self) -> bool {
-        self.delivered.is_some_and(|delivered| {
-            let mut ranges = delivered.ranges.iter();
-            delivered.is_exact
-                && ranges.all(|range| {
-                    range.records == (range.offsets.end - range.offsets.start).unsigned_abs()
-                })
-        })
-    }
-
     /// Whether the log starts after the group's committed offset.
     pub fn is_commit_deleted(&self) -> bool {
         self.lag.as_ref().and_then(GroupLag::deleted) > Some(0)
@@ -138,14 +126,17 @@ pub struct TopicTraffic<'a> {
     pub members: Vec<MemberTraffic<'a>>,
     /// False while a remote cluster has not described the group, or may have others that read the topic.
     pub is_group_known: bool,
-    /// Whether the group's first generation has just begun.
-    pub is_group_new: bool,
+    /// The newest event that a caption reports. It replaces older failures for as long as those would be shown.
+    pub event: Option<TopicEvent>,
+    /// Where one of klar's own consumers has just started without a committed offset.
+    pub start: Option<TopicEvent>,
+    pub is_replication_frozen: bool,
     pub leadership_return: Option<String>,
     /// The title of the problem that blocks the group, with the record that it names.
     pub group_symptom: Option<String>,
     /// The group's last rebalance, if it has just ended.
     pub rebalance: Option<&'a RebalanceRecord>,
-    /// The last failure or return of a broker, crash of a member, or change that the caption has noticed.
+    /// The last failure or return of a broker, crash of a member, or `event`.
     pub changed_at: Option<Time>,
     /// Set while the caption reports a failover.
     pub failover: Option<TopicFailover>,
@@ -203,11 +194,13 @@ impl<'a> TopicTraffic<'a> {
             }
         });
 
+        let (event, start) = newest_event_and_start(view, &topic.name, group);
         let are_groups_listed = !view.profile().is_polled && snapshot.loading.is_empty();
         let mut traffic = TopicTraffic {
             is_group_known: group.map_or(are_groups_listed, |group| group.is_described(snapshot)),
-            is_group_new: matches!(group, Some(AnyGroup::Consumer(group))
-                if group.generation == 1 && view.now.since_us(group.since) < CHANGE_SHOWN_US),
+            event,
+            start,
+            is_replication_frozen: snapshot.pace.replication_frozen,
             leadership_return: leadership_return(snapshot, topic),
             group_symptom: group
                 .and_then(|group| blocking_problem(view, group.name(), &topic.name)),
@@ -225,12 +218,8 @@ impl<'a> TopicTraffic<'a> {
 
     /// A failover is reported until something else happens. It expires unless it keeps a partition from working.
     fn add_failover(&mut self, view: &ViewContext<'_>) {
-        let change = view
-            .state
-            .features
-            .get::<TopicChanges>()
-            .latest(self.topic, view.now);
-        self.changed_at = change.map(|(at, _)| at).max(self.crashed_at());
+        let event = self.event.as_ref().map(|event| event.time);
+        self.changed_at = event.max(self.crashed_at());
         let fault = view.state.fault_cards.last_changed();
         let Some(fault) = fault.filter(|fault| Some(fault.changed_at()) >= self.changed_at) else {
             return;
@@ -296,6 +285,12 @@ impl<'a> TopicTraffic<'a> {
         members.find(|member| member.partitions.contains(&partition))
     }
 
+    /// The member that is klar's own consumer with this id.
+    pub fn own_member(&self, id: u64) -> Option<&MemberTraffic<'a>> {
+        let mut members = self.members.iter();
+        members.find(|member| member.own.is_some_and(|own| own.id() == id))
+    }
+
     /// The crashes of members that had partitions of this topic.
     fn crashes(&self) -> impl Iterator<Item = &MemberCrash> {
         let crashes = self
@@ -326,6 +321,21 @@ impl<'a> TopicTraffic<'a> {
     pub fn is_shared(&self) -> bool {
         matches!(self.group, Some(AnyGroup::Share(_)))
     }
+}
+
+fn newest_event_and_start(
+    view: &ViewContext<'_>,
+    topic: &str,
+    group: Option<AnyGroup<'_>>,
+) -> (Option<TopicEvent>, Option<TopicEvent>) {
+    let since = view.now.plus_ms(-(FAILURE_SHOWN_US / 1_000).cast_signed());
+    let events = topic_events::events_since(view.snapshot, topic, group.map(AnyGroup::name), since);
+
+    let start = events.iter().rfind(|event| {
+        matches!(event.kind, TopicEventKind::StartedWithoutOffset { .. })
+            && view.now.since_us(event.time) < CHANGE_SHOWN_US
+    });
+    (topic_events::newest(&events).cloned(), start.cloned())
 }
 
 fn topic_lags<'a>(

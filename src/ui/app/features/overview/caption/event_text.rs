@@ -1,0 +1,178 @@
+//! The caption of a topic event. Its numbers are the present ones, so that they agree with the diagram.
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::word_lists::join_at_most;
+use klar_diagnosis::faults::partitions_text;
+use klar_model::{SeekDirection, TopicEvent, TopicEventKind};
+use klar_query::consumers::AnyConsumer;
+
+use crate::components::answer_card::CardText;
+use crate::features::overview::explanation::{self, MAX_NAMED_ITEMS, consumers_text, record_rate};
+use crate::features::overview::lag_causes::{self, backlog_sentence};
+use crate::features::overview::members::MemberTraffic;
+use crate::features::overview::traffic::TopicTraffic;
+
+/// `None` if the diagram no longer bears the event out.
+pub fn describe(event: &TopicEvent, traffic: &TopicTraffic<'_>, now: Time) -> Option<CardText> {
+    let partitions = &event.partitions;
+    let running = |id| traffic.own_member(id).filter(|member| member.is_running());
+    match event.kind {
+        TopicEventKind::Sent { offset } => Some(sent(traffic, *partitions.first()?, offset, now)),
+        TopicEventKind::Joined { ref member_id } => {
+            let mut members = traffic.members.iter();
+            joined(traffic, members.find(|member| member.id == member_id)?)
+        }
+        TopicEventKind::Left { ref name } => left(traffic, name, partitions),
+        TopicEventKind::Paused { consumer } => {
+            lag_causes::paused(traffic, traffic.own_member(consumer)?)
+        }
+        TopicEventKind::Resumed { consumer } => {
+            let member = running(consumer)?;
+            let headline = format!("{} resumed.", member.name);
+            Some(CardText::new(
+                headline,
+                backlog_sentence(traffic, &member.partitions),
+            ))
+        }
+        TopicEventKind::SpeedChanged { consumer } => speed_changed(traffic, running(consumer)?),
+        TopicEventKind::Sought {
+            consumer,
+            direction,
+        } => sought(traffic, consumer, direction, partitions),
+        TopicEventKind::OffsetMoved { direction } => moved(traffic, direction, partitions),
+        TopicEventKind::PartitionsAdded { from, to } => Some(CardText::new(
+            format!(
+                "{} went from {from} to {to} partitions.",
+                traffic.topic.name
+            ),
+            "Old records stay where they are, but a key's new records may go to another partition.",
+        )),
+        TopicEventKind::Overtaken => lag_causes::overtaken(traffic),
+        // A reassignment only replaces the older reports, because the caption describes it for as long as it runs.
+        TopicEventKind::ReassignmentBegan
+        | TopicEventKind::StartedWithoutOffset { .. }
+        | TopicEventKind::Unknown => None,
+    }
+}
+
+/// What keeps the record from being read must not vanish just as the user sends it.
+fn sent(
+    traffic: &TopicTraffic<'_>,
+    partition: PartitionIndex,
+    offset: Offset,
+    now: Time,
+) -> CardText {
+    let headline = format!("Your record was appended to partition {partition} at offset {offset}.");
+    let (detail, note) = match explanation::striking_fact(traffic, now) {
+        Some(fact) => (fact.headline, fact.detail),
+        None => (consumers_text(traffic), explanation::order_note(traffic)),
+    };
+    CardText {
+        headline,
+        detail,
+        note,
+    }
+}
+
+fn speed_changed(traffic: &TopicTraffic<'_>, member: &MemberTraffic<'_>) -> Option<CardText> {
+    let headline = match (member.own?, member.max_rate()) {
+        (AnyConsumer::Share(_), _) => return None,
+        (_, Some(rate)) => format!("{} now reads at most {}.", member.name, record_rate(rate)),
+        (_, None) => format!("{} now reads as fast as it can.", member.name),
+    };
+    let text = CardText::new(headline, backlog_sentence(traffic, &member.partitions));
+    lag_causes::too_slow(traffic, member).or(Some(text))
+}
+
+fn sought(
+    traffic: &TopicTraffic<'_>,
+    consumer: Option<u64>,
+    direction: SeekDirection,
+    partitions: &[PartitionIndex],
+) -> Option<CardText> {
+    let name = match consumer {
+        Some(id) => traffic.own_member(id)?.name.clone(),
+        None => format!("A consumer of {}", traffic.group?.name()),
+    };
+    let went = match direction {
+        SeekDirection::Back => "went back",
+        SeekDirection::Forward => "jumped ahead",
+    };
+    Some(CardText::new(
+        format!("{name} {went} in {}.", partitions_text(partitions)),
+        "The group's flag follows only when the coordinator has accepted a commit.",
+    ))
+}
+
+fn joined(traffic: &TopicTraffic<'_>, member: &MemberTraffic<'_>) -> Option<CardText> {
+    let group = traffic.group?.name();
+    if member.partitions.is_empty() {
+        let text = CardText::new(
+            format!("{} joined {group}.", member.name),
+            consumers_text(traffic),
+        );
+        return explanation::idle_members(traffic).or(Some(text));
+    }
+
+    Some(CardText::new(
+        format!(
+            "{} joined {group}, and got {}.",
+            member.name,
+            partitions_text(&member.partitions)
+        ),
+        explanation::repetitions(traffic).unwrap_or_else(|| consumers_text(traffic)),
+    ))
+}
+
+fn left(traffic: &TopicTraffic<'_>, name: &str, partitions: &[PartitionIndex]) -> Option<CardText> {
+    // The coordinator's list does not show whether it left or was removed.
+    let left = format!("{name} is no longer in {}.", traffic.group?.name());
+    if let Some(empty) = lag_causes::no_members(traffic) {
+        return Some(CardText {
+            headline: left,
+            detail: empty.headline,
+            note: empty.detail,
+        });
+    }
+
+    let was_its = |index: &PartitionIndex| partitions.binary_search(index).is_ok();
+    let successors = traffic
+        .members
+        .iter()
+        .filter(|member| member.partitions.iter().any(was_its));
+    let taken = successors
+        .clone()
+        .flat_map(|member| member.partitions.iter().copied())
+        .filter(was_its);
+    if partitions.is_empty() || taken.count() < partitions.len() || traffic.is_shared() {
+        return Some(CardText::new(left, consumers_text(traffic)));
+    }
+
+    let names = Vec::from_iter(successors.map(|member| &member.name));
+    let names = join_at_most(&names, MAX_NAMED_ITEMS);
+    Some(CardText::new(
+        format!("{left} {names} took over {}.", partitions_text(partitions)),
+        consumers_text(traffic),
+    ))
+}
+
+fn moved(
+    traffic: &TopicTraffic<'_>,
+    direction: SeekDirection,
+    partitions: &[PartitionIndex],
+) -> Option<CardText> {
+    let group = traffic.group?.name();
+    let place = partitions_text(partitions);
+    Some(CardText {
+        headline: match direction {
+            SeekDirection::Back => {
+                format!("The offset of {group} moved back in {place}.")
+            }
+            SeekDirection::Forward => {
+                format!("{group} was moved forward in {place}.")
+            }
+        },
+        detail: backlog_sentence(traffic, partitions),
+        note: "Only this group's offset moved. The records stay in the log.".to_owned(),
+    })
+}
