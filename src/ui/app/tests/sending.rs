@@ -86,6 +86,36 @@ fn a_waiting_record_says_why_and_is_cancelled_instead_of_sent_again() {
 }
 
 #[test]
+fn the_cards_error_ends_with_the_outage_unless_the_record_may_be_written() {
+    for (name, stays) in [
+        ("NOT_ENOUGH_REPLICAS", false),
+        (FailureKind::ClientTimedOut.name(), true),
+    ] {
+        let fixture = Fixture::new(vec![crate::fixture::fake_topic("orders", 1, 60, 0.0)]);
+        let mut window = open(&fixture, SMALL_SCREEN_WINDOW, true, |state| {
+            state.open_overview("orders")
+        });
+        window.get_by_label("Send").click();
+        window.run_steps(10);
+
+        let failure = Failure::new(name, "The send has failed", "");
+        let outcome = command_outcome(fixture.commands().len() as u64, Err(failure));
+        for state in [BrokerState::Killed, BrokerState::Running] {
+            let is_shown = stays || state == BrokerState::Killed;
+            let outcome = outcome.clone();
+            fixture.edit(move |snapshot| {
+                snapshot.outcomes = vec![outcome.clone()];
+                for broker in &mut snapshot.brokers {
+                    broker.state = state.clone();
+                }
+            });
+            window.run_steps(5);
+            assert_eq!(shows(&window, "The send has failed"), is_shown, "{name}");
+        }
+    }
+}
+
+#[test]
 fn a_record_that_is_written_twice_in_a_row_names_both_copies() {
     let fixture = Fixture::shop();
     let mut window = open_form(&fixture);

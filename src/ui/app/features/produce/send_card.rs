@@ -6,7 +6,9 @@ use egui::text::CCursorRange;
 use egui::{Align, Event, EventFilter, Id, Key, Layout, RichText, TextEdit, Ui, Vec2, vec2};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::key_routing::KeyRoute;
-use klar_model::{Failure, TopicSnapshot, long_position, one_line};
+use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
+use klar_model::{Failure, TopicSnapshot, WriteOutcome, long_position, one_line};
+use klar_query::injections;
 use klar_query::key_colours::RecordKey;
 use klar_widgets as widgets;
 use klar_widgets::input::type_ahead;
@@ -31,6 +33,8 @@ struct SendCardState {
     drawn_in_frame: u64,
     was_drawn: bool,
     partition_count: usize,
+    /// Whether something kept the topic from taking records when the card was last drawn.
+    had_obstacle: bool,
 }
 
 /// Whether the card was drawn since the last call. A narrow Overview has no room for it.
@@ -64,6 +68,7 @@ pub fn draw(
         widgets::small_wrapped(ui, "Your record is in the Produce panel.");
     } else if view.abilities.produce {
         load_draft(view.state, &topic.name);
+        forget_outdated_failure(view, topic);
         let mut panel = std::mem::take(view.state.features.get_mut::<ProducePanelState>());
         draw_form(ui, view, &mut panel, topic);
         *view.state.features.get_mut() = panel;
@@ -81,6 +86,31 @@ pub fn draw(
         .get::<ProducePanelState>()
         .last_position?;
     (id == topic.id).then_some((partition, offset))
+}
+
+/// An error must not outlast its cause. One whose record may have been written stays, because the user has to check that.
+fn forget_outdated_failure(view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    let snapshot = view.snapshot;
+    let has_outage = AvailabilityCheck::new(snapshot)
+        .partitions(topic)
+        .any(|(_, availability)| {
+            matches!(
+                availability,
+                PartitionAvailability::Offline | PartitionAvailability::UnderMinIsr
+            )
+        });
+    let has_obstacle = has_outage || injections::armed(snapshot).next().is_some();
+
+    let card = view.state.features.get_mut::<SendCardState>();
+    if std::mem::replace(&mut card.had_obstacle, has_obstacle) && !has_obstacle {
+        view.state.produce_sent.take_if(|sent| {
+            // Without its outcome, what became of the record is unknown.
+            let known = sent.failure().zip(snapshot.outcome(sent.id));
+            known.is_some_and(|(failure, outcome)| {
+                WriteOutcome::of_failure(failure, outcome.writes()) == WriteOutcome::NotWritten
+            })
+        });
+    }
 }
 
 fn draw_form(
