@@ -30,7 +30,7 @@ impl LessonStage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StageLayout {
-    /// The partitions' records, and below them what each consumer received.
+    /// The partitions' records, and beside them what each consumer received.
     #[default]
     Log,
     /// The partitions, each joined to the consumer that reads it.
@@ -63,7 +63,7 @@ pub enum StageDetail {
     /// The newest record's key, value, timestamp and offset.
     RecordFields,
     CommittedOffsets,
-    /// Each consumer's position, and the records that it has polled and not yet processed.
+    /// The first consumer's position, and the records that each has polled and not yet processed.
     Positions,
     Lag,
     /// The sum of the values that each consumer received.

@@ -405,6 +405,10 @@ fn a_lesson_stays_until_it_is_left() {
     for hide in [Key::P, Key::I] {
         window.get_by_label("Show everything").click();
         a_second_later(&mut window);
+        assert!(state(&mut window).shows_overview());
+        // In Overview, `P` leads to the card You and opens no panel.
+        state(&mut window).open_log("cars");
+        a_second_later(&mut window);
         window.key_press(hide);
         a_second_later(&mut window);
         assert!(window.query_by_label("Step 1 of 3").is_none(), "{hide:?}");

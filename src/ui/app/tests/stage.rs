@@ -7,6 +7,7 @@ mod stalls;
 
 use std::time::Duration;
 
+use egui::Vec2;
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
@@ -29,6 +30,9 @@ use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, save_screenshot, screen_text, screenshots_are_wanted};
 use crate::legibility::problems;
 use crate::lessons::first_answer;
+
+/// Windows that are too low for the usual sizes: a small laptop, and a Full HD screen at 200 %.
+const LOW_SIZES: [Vec2; 2] = [Vec2::new(960.0, 540.0), Vec2::new(1200.0, 600.0)];
 
 /// Something that the learner does during a task.
 #[derive(Clone, Copy)]
@@ -242,7 +246,7 @@ impl LessonTaker {
             run.step_index() + 1
         );
         for (theme, is_dark) in [(ThemeChoice::Light, false), (ThemeChoice::Dark, true)] {
-            for size in SIZES.into_iter().rev() {
+            for size in LOW_SIZES.into_iter().chain(SIZES.into_iter().rev()) {
                 self.state().preferences.theme = theme;
                 self.live.window.set_size(size);
                 self.live.window.run_steps(2);
@@ -286,7 +290,7 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
     learner.check_legibility();
     learner.click("Next");
     learner.take_step();
-    learner.sees("Consumer A of display received partition 0, offset 3: me 30 km/h");
+    learner.sees("Consumer 1 of display received partition 0, offset 3: me 30 km/h");
     learner.check_legibility();
     learner.click("Partition 0, offset 3");
     learner.sees("cars-0@3");
@@ -363,7 +367,7 @@ fn only_the_classic_group_waits_for_its_slow_member() {
         learner
             .live
             .window
-            .query_all_by_label("waits for Consumer B")
+            .query_all_by_label("waits for Consumer 2")
             .count()
             == 2
     });
@@ -372,7 +376,7 @@ fn only_the_classic_group_waits_for_its_slow_member() {
     learner.live.send(Command::RemoveInjection { id: None });
     learner.wait_for_phase(LessonPhase::Answered);
     labels.iter().for_each(|label| learner.sees(label));
-    learner.sees("Consumer B (slow)");
+    learner.sees("Consumer 2 (slow)");
     learner.check_legibility();
     learner.live.close();
 }
@@ -403,11 +407,16 @@ fn a_rejected_record_is_drawn_until_writes_work_again() {
 }
 
 #[test]
-fn the_committed_offset_of_a_crash_stays_after_the_next_commit() {
+fn a_crash_leaves_its_committed_offset_and_its_position_after_the_polled_records() {
     let mut learner = LessonTaker::at("Commits");
     learner.take_step();
-    learner.sees("committed offset 0 at the crash");
+    learner.sees("Flag of shipping in partition 0: offset 0");
+    learner.sees("Consumer 1 crashed at position 5");
+    learner.sees("Consumer 2 of shipping received partition 0, offset 0: anna bike (again)");
     learner.check_legibility();
+
+    learner.click("Show everything");
+    assert!(learner.state().shows_overview());
     learner.live.close();
 }
 
@@ -570,7 +579,7 @@ fn a_share_group_is_drawn_with_its_workers_and_the_order_of_their_work() {
     learner.take_step();
     learner.sees("Consumers · 6 of 8");
     learner.sees("offset 4: box-58");
-    learner.sees("Worker 3");
+    learner.sees("Consumer 3");
     learner.does_not_see("dlq.emails");
     learner.check_legibility();
     learner.click("Next");

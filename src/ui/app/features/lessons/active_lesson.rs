@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand};
 use klar_model::ClusterSnapshot;
+use klar_widgets::topic_diagram::DiagramState;
 
 use super::stage_memory::StageMemory;
 use super::state::LessonInput;
@@ -20,6 +21,7 @@ pub struct ActiveLesson {
     pub memory: StageMemory,
     /// What is typed in the task's form.
     pub form: LessonRecord,
+    pub diagram: DiagramState,
     pub earlier_steps: Vec<StepTranscript>,
     /// How far the learner has gone back to read an earlier step. The run stays at the current one.
     pub steps_back: usize,
@@ -37,6 +39,7 @@ impl ActiveLesson {
             form: lesson.steps[0].form.clone().unwrap_or_default(),
             run: Arc::new(LessonRun::begin(lesson, snapshot)),
             shown_phase: LessonPhase::Preparing,
+            diagram: DiagramState::default(),
             memory: StageMemory::default(),
             earlier_steps: Vec::new(),
             steps_back: 0,

@@ -10,7 +10,6 @@ pub const CAPTION_LINE: f32 = 26.0;
 pub const TITLE_LINE: f32 = 22.0;
 pub const BRACKET_LINE: f32 = 22.0;
 pub const NOTE_LINE: f32 = 16.0;
-pub const FLAG_LINE: f32 = 20.0;
 /// Above and below the content of a row's panel.
 pub const ROW_PADDING: f32 = 6.0;
 pub const CARD_GAP: f32 = 6.0;
@@ -19,12 +18,24 @@ pub const CARD_MIN_HEIGHT: f32 = 18.0;
 pub const MAX_COLUMNS: i64 = 13;
 /// The column with the rows' names.
 pub const NAME_WIDTH: f32 = 88.0;
-/// The same column where it also lists a consumer's partitions.
-pub const WIDE_NAME_WIDTH: f32 = 140.0;
-/// The least and the greatest width of the column with the producer and the partitioner.
-pub const COLUMN_WIDTH: [f32; 2] = [164.0, 220.0];
+/// The columns beside a scene's rows: their share of the width, and its limits.
+pub const PRODUCER_COLUMN: (f32, [f32; 2]) = (0.17, [140.0, 190.0]);
+pub const PARTITIONER_COLUMN: (f32, [f32; 2]) = (0.22, [164.0, 220.0]);
+pub const CONSUMER_COLUMN: (f32, [f32; 2]) = (0.235, [160.0, 256.0]);
+/// The consumers' column of a scene without producers.
+pub const WIDE_CONSUMER_COLUMN: (f32, [f32; 2]) = (0.32, [192.0, 368.0]);
+/// What the rows give up for wires that the lesson is about.
+pub const WIRE_ROOM: (f32, [f32; 2]) = (0.08, [40.0, 96.0]);
+/// The distance between two rows of a scene that have only offsets, without their cards.
+pub const ROW_FRAME: f32 = 76.0;
+/// The cards of a scene are as high as suits a row of this many, within these limits.
+pub const USUAL_SLOTS: usize = 6;
+pub const SCENE_CARD_HEIGHT: [f32; 2] = [48.0, CARD_MAX[1]];
+/// From this width on, a consumer has room for the largest cards in its inbox.
+pub const WIDE_CONSUMER: f32 = 220.0;
 pub const PRODUCER_HEIGHT: f32 = 56.0;
-pub const FORM_HEIGHT: f32 = 162.0;
+/// A producer above the brokers.
+pub const LONE_PRODUCER_WIDTH: f32 = 320.0;
 /// The largest card.
 pub const CARD_MAX: [f32; 2] = [104.0, 84.0];
 /// Left of the brokers, where the wire from the producer to the leader runs.

@@ -60,8 +60,8 @@ pub struct StageMemory {
     committed: BTreeMap<(String, PartitionIndex), Offset>,
     /// The committed offsets when a group's first consumer crashed.
     committed_at_crash: BTreeMap<(String, PartitionIndex), Offset>,
-    /// The offsets from which and to which a group was moved back in this step.
-    rewound: BTreeMap<(String, PartitionIndex), (Offset, Offset)>,
+    /// The offsets to which a group was moved back in this step.
+    rewound: BTreeMap<(String, PartitionIndex), Offset>,
     /// The records that the lesson's share consumers accepted, oldest first.
     accepted: VecDeque<ConsumedRecord>,
     /// How many records each of them had accepted in the last snapshot, by its id.
@@ -250,8 +250,8 @@ impl StageMemory {
         {
             let key = (group.to_owned(), offset.partition);
             let before = self.committed.insert(key.clone(), offset.committed);
-            if let Some(before) = before.filter(|before| *before > offset.committed) {
-                self.rewound.insert(key, (before, offset.committed));
+            if before.is_some_and(|before| before > offset.committed) {
+                self.rewound.insert(key, offset.committed);
             }
         }
     }
@@ -300,6 +300,16 @@ impl StageMemory {
     pub fn removed_record(&self, partition: PartitionIndex, offset: Offset) -> Option<&SeenRecord> {
         self.versions(partition, offset)
             .rfind(|record| record.gone_in_step.is_some())
+    }
+
+    /// The record at an offset, or else the last that was there.
+    pub fn record_or_removed(
+        &self,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> Option<&SeenRecord> {
+        self.record(partition, offset)
+            .or_else(|| self.removed_record(partition, offset))
     }
 
     /// The record that was written at an offset in an epoch.
@@ -364,8 +374,8 @@ impl StageMemory {
             .copied()
     }
 
-    /// From where to where the group's committed offset was moved back in this step.
-    pub fn rewind(&self, group: &str, partition: PartitionIndex) -> Option<(Offset, Offset)> {
+    /// Where the group's committed offset was moved back to in this step.
+    pub fn rewind(&self, group: &str, partition: PartitionIndex) -> Option<Offset> {
         self.rewound.get(&(group.to_owned(), partition)).copied()
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use klar_base::wall_clock::WallTime;
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
 use klar_model::{ClusterSnapshot, Command};
+use klar_widgets::topic_diagram::DiagramState;
 
 use super::active_lesson::ActiveLesson;
 use super::conflicts::client_took_topic;
@@ -15,10 +16,11 @@ use super::incident::{open_incident, publish_lesson_status, track_incident};
 use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
 use super::query::LessonObstacle;
 use super::review::{ChapterReview, route_lesson_input};
+use crate::components::diagram_subject::DiagramSubject;
 use crate::components::stall::{LessonStall, StallRemedy, lacks_brokers};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::saved_lessons::LessonLeftovers;
-use crate::context::state::{NavigationTarget, UiState, ViewKey};
+use crate::context::state::{UiState, ViewKey};
 
 /// The built-in lessons, in the order of the course.
 pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
@@ -227,9 +229,10 @@ impl LessonController {
     }
 
     /// Keeps what is typed in the task's form.
-    pub fn set_form(&mut self, form: LessonRecord) {
+    pub fn keep_stage(&mut self, form: LessonRecord, diagram: DiagramState) {
         if let Some(active) = &mut self.active {
             active.form = form;
+            active.diagram = diagram;
         }
     }
 
@@ -404,27 +407,35 @@ pub fn close_record(state: &mut UiState) {
     }
 }
 
-/// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
+/// Switches from the stage to Overview, or to the view that has a subject which Overview lacks.
+/// The lesson's text stays beside it.
 pub fn leave_stage(state: &mut UiState) {
     let lessons = state.features.get::<LessonController>();
     let Some(stage) = lessons.visible().map(|lesson| lesson.stage.clone()) else {
         return;
     };
+    let groups = lessons
+        .active()
+        .and_then(|active| active.run.step().groups.as_ref());
+    let group = groups.and_then(|groups| groups.first()).cloned();
+
     state.preferences.inspector_open = true;
     (state.location.open_broker, state.location.open_group) = (None, None);
     match stage.layout {
-        StageLayout::Log => {
-            // The location changes in this frame, as with the other layouts. The zoom follows.
-            state.open_log(&stage.topic);
-            state.navigate(NavigationTarget::LogLanes(stage.topic.clone()));
+        StageLayout::Log
+        | StageLayout::Assignment
+        | StageLayout::Rebalances
+        | StageLayout::Queue
+        | StageLayout::Replicas => {
+            if group.is_some() {
+                state.features.get_mut::<DiagramSubject>().group = group;
+            }
+            state.open_overview(&stage.topic);
         }
         StageLayout::Views => state.go_to(ViewKey::Flow),
         StageLayout::Acls => state.go_to(ViewKey::Security),
         StageLayout::Schemas => state.go_to(ViewKey::Schemas),
-        StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
-            state.go_to(ViewKey::Groups)
-        }
-        StageLayout::Replicas | StageLayout::Cluster => state.go_to(ViewKey::Cluster),
+        StageLayout::Cluster => state.go_to(ViewKey::Cluster),
     }
 }
 

@@ -2,13 +2,13 @@
 
 use egui::{Align2, Pos2, Rect, Ui, UiBuilder, vec2};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail};
+use klar_lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail, StageLayout};
 use klar_model::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
 use klar_query::key_colours::KeyPalette;
 use klar_query::replicas::is_up;
 use klar_widgets as widgets;
 use klar_widgets::panels::draw_phrases;
-use klar_widgets::record_card::RecordCard;
+use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, ColorTheme, size};
 
 use crate::components::stage_parts::draw_record;
@@ -43,6 +43,20 @@ impl<'a> StageCanvas<'a> {
     /// Whether the lesson's first question is still open, so that the stage must not show its answer.
     pub fn awaits_first_guess(&self) -> bool {
         self.run.step_index() == 0 && !self.run.step().is_task() && self.run.guessed().is_none()
+    }
+
+    pub fn has_form(&self) -> bool {
+        self.run.step().form.is_some()
+    }
+
+    pub fn is_about_assignment(&self) -> bool {
+        self.run.lesson().stage.layout == StageLayout::Assignment
+            || self.shows(StageDetail::Assignment)
+    }
+
+    /// Whether who reads which partition would give the first answer away.
+    pub fn hides_assignment(&self) -> bool {
+        self.shows(StageDetail::Assignment) && self.awaits_first_guess()
     }
 
     /// A broker that led the first partition in this step and is down now.
@@ -87,6 +101,31 @@ impl<'a> StageCanvas<'a> {
         }
     }
 
+    /// The card of a record in the log, unless it is a transaction's marker, which no consumer receives.
+    pub fn data_card(&self, partition: PartitionIndex, offset: Offset) -> Option<RecordCard> {
+        let card = self.card(self.memory.record(partition, offset)?);
+        (!matches!(card.style, CardStyle::Marker(_))).then_some(card)
+    }
+
+    pub fn has_button_on(&self, place: ButtonPlace) -> bool {
+        self.run
+            .step()
+            .buttons
+            .iter()
+            .any(|button| button.on == place)
+    }
+
+    /// The index and the label of the task's button for such a place, while the learner may act.
+    pub fn button_on(&self, place: ButtonPlace) -> Option<(usize, String)> {
+        if !self.run.is_hands_on() {
+            return None;
+        }
+
+        let mut buttons = self.run.step().buttons.iter().enumerate();
+        let (nth, button) = buttons.find(|(_, button)| button.on == place)?;
+        Some((nth, self.run.text(&button.label)))
+    }
+
     /// Draws a record that opens when it is clicked. `place` tells apart the cards of one record for screen readers.
     pub fn draw_record(
         &mut self,
@@ -108,7 +147,7 @@ impl<'a> StageCanvas<'a> {
         }
     }
 
-    /// Draws the task's button for a consumer or a broker, if it has one, right-aligned at a point.
+    /// Draws the task's button for a broker, if it has one, right-aligned at a point.
     pub fn draw_button(
         &mut self,
         ui: &mut Ui,
@@ -117,16 +156,13 @@ impl<'a> StageCanvas<'a> {
         id: i64,
         subject: &str,
     ) {
-        let mut buttons = self.run.step().buttons.iter().enumerate();
-        let found = buttons.find(|(_, button)| button.on == place && self.run.is_hands_on());
-        let Some((nth, button)) = found else {
+        let Some((nth, label)) = self.button_on(place) else {
             return;
         };
         let rect = Align2::RIGHT_CENTER.anchor_size(
             right_center,
             vec2(stage_measures::BUTTON_WIDTH, size::CONTROL),
         );
-        let label = self.run.text(&button.label);
         let layout = egui::Layout::right_to_left(egui::Align::Center);
         let mut inside = ui.new_child(
             UiBuilder::new()

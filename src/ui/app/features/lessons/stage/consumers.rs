@@ -1,402 +1,234 @@
-//! The consumers on the stage: each with its state and an inbox of the records that it received.
+//! The consumers' cards in a lesson's scene, group by group.
 
-use egui::{Align2, Color32, Rangef, Rect, Ui, pos2};
-use klar_base::ids::{Offset, PartitionIndex};
-use klar_lessons::{ButtonPlace, StageDetail, is_same_record};
-use klar_model::{
-    CellKind, ConsumedRecord, ConsumerSnapshot, ConsumerState, Isolation, PartitionSnapshot,
-};
+use egui::Ui;
+use klar_lessons::{ButtonPlace, StageDetail, StageLayout};
+use klar_model::{ConsumedRecord, ConsumerSnapshot, ConsumerState, Isolation};
+use klar_query::consumers::state_label;
 use klar_query::format;
-use klar_query::isolation::IsolationFilter;
-use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_text, take_top};
-use klar_widgets::record_card::{CardStyle, RecordCard};
-use klar_widgets::theme::{self, space};
+use klar_widgets::card_controls::card_button;
+use klar_widgets::panels::PanelEdge;
+use klar_widgets::topic_diagram::scene::{
+    ClientCard, SceneClientId, SceneText, SceneTone, SceneWire, WireEnd,
+};
 
-use super::assignment;
 use super::canvas::StageCanvas;
-use super::log::RowLayout;
-use super::record_row::{OffsetColumns, draw_note};
-use crate::features::lessons::stage_measures;
+use super::inbox;
+use crate::features::lessons::state::LessonInput;
 
-/// The most consumers of one group that have a row; the newest are shown.
-const MAX_CONSUMERS: usize = 4;
-/// The height of a group's caption, with the space above it.
-pub const CAPTION_HEIGHT: f32 = stage_measures::CAPTION_LINE + space::XS;
+/// The most consumers of one group on the stage; the newest are shown.
+pub const MAX_CONSUMERS: usize = 4;
 
-/// One of a lesson's consumers, with the name that it has on the stage.
-#[derive(Clone)]
-pub struct StageConsumer<'a> {
-    pub consumer: &'a ConsumerSnapshot,
-    pub name: String,
-    /// Its place among the group's consumers, in the order in which they started.
-    pub number: usize,
+/// A group's newest consumers, in the order in which they started.
+pub fn of_group<'a>(canvas: &StageCanvas<'a>, group: &str) -> Vec<&'a ConsumerSnapshot> {
+    let mut consumers = canvas.run.consumers(canvas.snapshot, group);
+    consumers.drain(..consumers.len().saturating_sub(MAX_CONSUMERS));
+    consumers
 }
 
-/// A group's newest consumers, named A, B and so on in the order in which they started.
-pub fn of_group<'a>(canvas: &StageCanvas<'a>, group: &str) -> Vec<StageConsumer<'a>> {
-    let all = canvas.run.consumers(canvas.snapshot, group);
-    let hidden = all.len().saturating_sub(MAX_CONSUMERS);
-    let named = all.into_iter().zip(('A'..='Z').cycle()).enumerate();
-    let named = named.map(|(number, (consumer, letter))| StageConsumer {
-        consumer,
-        name: format!("Consumer {letter}"),
-        number,
-    });
-    named.skip(hidden).collect()
+fn id_of(consumer: &ConsumerSnapshot) -> SceneClientId {
+    SceneClientId(format!("consumer {}", consumer.id))
 }
 
-impl StageConsumer<'_> {
-    pub fn reads(&self, partition: PartitionIndex) -> bool {
-        let mut assigned = self.consumer.partitions.iter();
-        self.consumer.state.is_alive() && assigned.any(|one| one.partition == partition)
-    }
-
-    /// Its partitions where the lesson is about them, and otherwise how much it has received.
-    fn activity(&self, canvas: &StageCanvas<'_>) -> String {
-        if !assignment::is_revealed(canvas) {
-            return format!("received {}", format::count(self.consumer.records));
+pub fn build(canvas: &StageCanvas<'_>) -> Vec<ClientCard> {
+    let mut cards = Vec::new();
+    for group in canvas.groups() {
+        // Inboxes need their room, so of the consumers that have ended only the last stays for comparison.
+        let mut consumers = of_group(canvas, group);
+        if canvas.run.lesson().stage.layout == StageLayout::Log {
+            let ended = consumers
+                .iter()
+                .filter(|consumer| !consumer.state.is_alive());
+            let last_ended = ended.map(|consumer| consumer.id).max();
+            consumers
+                .retain(|consumer| consumer.state.is_alive() || Some(consumer.id) == last_ended);
         }
-        let assigned = self.consumer.partitions.iter();
-        let indexes: Vec<String> = assigned.map(|one| one.partition.to_string()).collect();
-        let plural = if indexes.len() == 1 { "" } else { "s" };
-        format!("reads partition{plural} {}", indexes.join(", "))
-    }
 
-    /// Its state in a few words, their colour, and the edge of its panel.
-    pub fn status(&self, canvas: &StageCanvas<'_>) -> (String, Color32, PanelEdge) {
-        let (consumer, theme) = (self.consumer, canvas.theme);
-        let is_member = consumer
-            .member
-            .as_ref()
-            .is_some_and(|member| member.state == "stable");
-        let (status, color, edge) = match consumer.state {
-            ConsumerState::Crashed | ConsumerState::Failed => {
-                ("crashed", theme.bad, PanelEdge::Dead)
-            }
-            ConsumerState::Stopping | ConsumerState::Stopped => {
-                ("stopped", theme.muted, PanelEdge::Inactive)
-            }
-            ConsumerState::Paused => ("paused", theme.warning, PanelEdge::Inactive),
-            ConsumerState::Running if !consumer.partitions.is_empty() => {
-                ("", theme.muted, PanelEdge::Plain)
-            }
-            ConsumerState::Running if is_member => ("idle", theme.warning, PanelEdge::Inactive),
-            ConsumerState::Running => ("joining", theme.muted, PanelEdge::Inactive),
-        };
-        (status.to_owned(), color, edge)
-    }
-
-    /// Draws the task's button for it, if it is running and the task has one.
-    pub fn draw_button(&self, ui: &mut Ui, canvas: &mut StageCanvas<'_>, right_center: egui::Pos2) {
-        if self.consumer.state == ConsumerState::Running {
-            let id = self.consumer.id.cast_signed();
-            canvas.draw_button(ui, right_center, ButtonPlace::Consumer, id, &self.name);
-        }
-    }
-
-    /// Draws the records that it received, oldest first and as many of the newest as fit.
-    pub fn draw_inbox(
-        &self,
-        ui: &Ui,
-        canvas: &mut StageCanvas<'_>,
-        columns: OffsetColumns,
-        cards: Rangef,
-    ) {
-        let received = &self.consumer.newest;
-        let columns = columns.ending_at(received.len() as i64);
-        for (column, record) in (0..).zip(received.iter().rev()) {
-            if columns.offsets().contains(&column) {
-                self.draw_received(ui, canvas, record, columns.card(column, cards));
-            }
-        }
-    }
-
-    fn draw_received(
-        &self,
-        ui: &Ui,
-        canvas: &mut StageCanvas<'_>,
-        record: &ConsumedRecord,
-        rect: Rect,
-    ) {
-        let card = RecordCard::of_consumed(record, canvas.keys);
-        let group = self.consumer.plan.group().unwrap_or_default();
-        let place = format!(
-            "{} of {group} received partition {}",
-            self.name, record.partition
+        let first = cards.len();
+        cards.extend(
+            consumers
+                .iter()
+                .map(|consumer| build_card(canvas, group, consumer)),
         );
-        canvas.draw_record(ui, rect, &card, (record.partition, record.offset), &place);
-    }
-}
-
-/// The number of rows that a group needs. One without consumers has an empty row.
-pub fn row_count(canvas: &StageCanvas<'_>, group: &str) -> usize {
-    canvas
-        .run
-        .consumers(canvas.snapshot, group)
-        .len()
-        .clamp(1, MAX_CONSUMERS)
-}
-
-/// The height of a consumer's row without its cards, with the space below it.
-pub fn row_frame_height(canvas: &StageCanvas<'_>, has_name_column: bool) -> f32 {
-    let has_notes = !has_name_column
-        && (canvas.shows(StageDetail::CommittedOffsets) || canvas.shows(StageDetail::Sum));
-    RowLayout::frame_height(has_name_column)
-        + space::XS
-        + if has_notes {
-            stage_measures::NOTE_LINE
-        } else {
-            0.0
+        if consumers.is_empty() {
+            let id = SceneClientId(format!("group {group}"));
+            cards.push(ClientCard {
+                edge: PanelEdge::Inactive,
+                details: Vec::from_iter(group_note(canvas, group)),
+                ..ClientCard::consumer(id, "No consumer yet")
+            });
         }
+
+        // A lesson about the fields of a record comes before groups are introduced.
+        if !canvas.shows(StageDetail::RecordFields) {
+            cards[first].heading = Some(format!("Group {group}"));
+        }
+    }
+    cards
 }
 
-fn draw_group_caption(ui: &Ui, canvas: &StageCanvas<'_>, caption: Rect, group: &str) {
-    let line = caption
-        .with_min_y(caption.top() + space::XS)
-        .with_max_x(caption.right() - 2.0 * space::XL);
-    let note = canvas
-        .run
-        .lesson()
-        .stage
-        .notes
-        .get(group)
-        .map_or("", String::as_str);
-    // A lesson about the fields of a record comes before groups are introduced.
-    let kind = if canvas.shows(StageDetail::RecordFields) {
-        "Consumer"
-    } else {
-        "Consumer group"
-    };
-    canvas.draw_caption(ui, line, kind, group, note);
-    if canvas.groups().len() == 1 && canvas.partitions().len() == 1 {
-        let x = caption.right() - space::XL;
-        draw_arrow(
-            ui,
-            pos2(x, caption.top() - space::XS),
-            pos2(x, caption.bottom()),
-            canvas.theme.faint,
-        );
+fn build_card(canvas: &StageCanvas<'_>, group: &str, consumer: &ConsumerSnapshot) -> ClientCard {
+    let (status, edge) = status_of(canvas, consumer);
+    let details = [
+        assignment_text(canvas, consumer),
+        group_note(canvas, group),
+        sum_text(canvas, consumer),
+    ];
+    ClientCard {
+        edge,
+        status,
+        details: details.into_iter().flatten().collect(),
+        inbox: Some(inbox::build(canvas, consumer)),
+        has_controls: canvas.has_button_on(ButtonPlace::Consumer),
+        wires: wires_of(canvas, consumer),
+        ..ClientCard::consumer(id_of(consumer), consumer.name())
     }
 }
 
-/// Draws a group's caption and its consumers from the top of the area, and returns each consumer's panel.
-pub fn draw_group(
-    ui: &mut Ui,
-    canvas: &mut StageCanvas<'_>,
-    area: &mut Rect,
-    group: &str,
-    layout: RowLayout,
-) -> Vec<Rect> {
-    let theme = canvas.theme;
-    draw_group_caption(ui, canvas, take_top(area, CAPTION_HEIGHT), group);
-    let height = row_frame_height(canvas, layout.has_name_column) - space::XS + layout.card_height;
-    let consumers = of_group(canvas, group);
-    if consumers.is_empty() {
-        let panel = take_top(area, height);
-        take_top(area, space::XS);
-        draw_panel(ui, panel, PanelEdge::Inactive);
-        draw_text(
-            ui,
-            panel.center(),
-            Align2::CENTER_CENTER,
-            "no consumer yet",
-            (theme::body(), theme.muted),
-            panel.width(),
-        );
-    }
-    let mut panels = Vec::new();
-    for (nth, one) in consumers.iter().enumerate() {
-        let panel = take_top(area, height);
-        panels.push(panel);
-        take_top(area, space::XS);
-        let (mut status, color, edge) = one.status(canvas);
-        draw_panel(ui, panel, edge);
-        let (name, mut body) = layout.split(panel);
-        let cards = take_top(&mut body, layout.card_height).y_range();
-        if let [partition] = canvas.partitions() {
-            let inbox = AlignedInbox {
-                consumers: &consumers,
-                nth,
-                partition,
-                columns: layout.columns,
-                cards,
+fn is_idle(consumer: &ConsumerSnapshot) -> bool {
+    let member = consumer.member.as_ref();
+    consumer.partitions.is_empty() && member.is_some_and(|member| member.state == "stable")
+}
+
+fn status_of(canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot) -> (SceneText, PanelEdge) {
+    let state = state_label(consumer.state);
+    let (status, tone, edge) = match consumer.state {
+        ConsumerState::Crashed | ConsumerState::Failed => (state, SceneTone::Bad, PanelEdge::Dead),
+        ConsumerState::Stopping | ConsumerState::Stopped => {
+            (state, SceneTone::Muted, PanelEdge::Inactive)
+        }
+        ConsumerState::Paused => (state, SceneTone::Warning, PanelEdge::Warning),
+        ConsumerState::Running if is_idle(consumer) => {
+            ("idle", SceneTone::Plain, PanelEdge::Inactive)
+        }
+        ConsumerState::Running if consumer.partitions.is_empty() => {
+            ("joining", SceneTone::Muted, PanelEdge::Inactive)
+        }
+        ConsumerState::Running if is_held_up(canvas, consumer) => {
+            ("waits", SceneTone::Warning, PanelEdge::Warning)
+        }
+        ConsumerState::Running => {
+            // Beside a position, "records" could also mean those that it has only polled.
+            let count = if canvas.shows(StageDetail::Positions) {
+                format!("{} done", format::count(consumer.records))
+            } else {
+                format::pluralize(consumer.records, "record")
             };
-            inbox.draw(ui, canvas);
-            draw_sum(ui, canvas, one.consumer, name);
-        } else {
-            one.draw_inbox(ui, canvas, layout.columns, cards);
+            return (SceneText::new(count, SceneTone::Muted), PanelEdge::Plain);
         }
-        if status.is_empty() {
-            status = one.activity(canvas);
-        }
-        layout.draw_name(ui, canvas, name, &one.name, (&status, color));
-        one.draw_button(
-            ui,
-            canvas,
-            pos2(panel.right() - space::S, panel.top() + space::L),
-        );
-    }
-    panels
+    };
+    (SceneText::new(status, tone), edge)
 }
 
-/// Draws the sum of the values that a consumer received, at the right of its title.
-fn draw_sum(ui: &Ui, canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot, title: Rect) {
-    if !canvas.shows(StageDetail::Sum) {
-        return;
+/// Whether an open transaction keeps records from it.
+fn is_held_up(canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot) -> bool {
+    let is_owned = |index| {
+        consumer
+            .partitions
+            .iter()
+            .any(|owned| owned.partition == index)
+    };
+    let mut partitions = canvas.partitions().iter();
+    consumer.isolation == Isolation::ReadCommitted
+        && partitions.any(|log| is_owned(log.index) && log.last_stable < log.high_watermark)
+}
+
+fn assignment_text(canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot) -> Option<SceneText> {
+    if !canvas.is_about_assignment() {
+        return None;
     }
+
+    // The line stays, so that the inbox does not move when it gets its text.
+    if canvas.hides_assignment() || !consumer.state.is_alive() {
+        return Some(SceneText::default());
+    }
+    let indexes = Vec::from_iter(
+        consumer
+            .partitions
+            .iter()
+            .map(|owned| owned.partition.to_string()),
+    );
+    let text = match &indexes[..] {
+        [] => "has no partition".to_owned(),
+        [only] => format!("reads partition {only}"),
+        _ => format!("reads partitions {}", indexes.join(", ")),
+    };
+    Some(SceneText::new(text, SceneTone::Plain))
+}
+
+/// The lesson's few words about a group. Of a setting, a narrow card shows the value.
+fn group_note(canvas: &StageCanvas<'_>, group: &str) -> Option<SceneText> {
+    let note = canvas.run.lesson().stage.notes.get(group)?;
+    let mut text = SceneText::new(note, SceneTone::Muted);
+    text.wordings
+        .extend(note.split_once('=').map(|(_, value)| value.to_owned()));
+    Some(text)
+}
+
+/// The sum of the values that a consumer received.
+fn sum_text(canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot) -> Option<SceneText> {
+    if !canvas.shows(StageDetail::Sum) {
+        return None;
+    }
+
     let number = |record: &ConsumedRecord| {
-        std::str::from_utf8(record.value.as_deref()?)
-            .ok()?
-            .parse::<i64>()
-            .ok()
+        let text = std::str::from_utf8(record.value.as_deref()?).ok()?;
+        text.parse::<i64>().ok()
     };
     let sum = consumer
         .newest
         .iter()
         .filter_map(number)
         .fold(0, i64::saturating_add);
-    let (verdict, color) = match sum {
-        0 => ("balanced", canvas.theme.ok),
-        _ => ("does not add up", canvas.theme.warning),
+    let (verdict, tone) = match sum {
+        0 => ("balanced", SceneTone::Ok),
+        _ => ("does not add up", SceneTone::Warning),
     };
-    let text = format!("sum {}: {verdict}", format::signed(sum));
-    draw_text(
-        ui,
-        title.right_center(),
-        Align2::RIGHT_CENTER,
-        &text,
-        (theme::heading(), color),
-        title.width() / 2.0,
-    );
+    let sum = format!("sum {}", format::signed(sum));
+    Some(SceneText::optional(
+        &[&format!("{sum}: {verdict}"), &sum],
+        tone,
+    ))
 }
 
-/// A consumer's inbox in which each record stands below its place in the only partition.
-struct AlignedInbox<'a, 'b> {
-    /// The group's consumers; this inbox belongs to the `nth`.
-    consumers: &'b [StageConsumer<'a>],
-    nth: usize,
-    partition: &'a PartitionSnapshot,
-    columns: OffsetColumns,
-    cards: Rangef,
-}
-
-impl AlignedInbox<'_, '_> {
-    fn draw(&self, ui: &Ui, canvas: &mut StageCanvas<'_>) {
-        let (own, theme) = (&self.consumers[self.nth], canvas.theme);
-        let has_notes = canvas.shows(StageDetail::CommittedOffsets);
-        for offset in self.columns.offsets_below(self.partition.log_end) {
-            let rect = self.columns.card(offset.0, self.cards);
-            let Some(record) = own
-                .consumer
-                .newest
-                .iter()
-                .find(|record| record.offset == offset)
-            else {
-                self.draw_missing(ui, canvas, offset, rect);
-                continue;
-            };
-            own.draw_received(ui, canvas, record, rect);
-            let earlier = self.consumers[..self.nth].iter();
-            let mut received = earlier.flat_map(|one| one.consumer.newest.iter());
-            if has_notes && received.any(|other| is_same_record(record, other)) {
-                draw_note(ui, rect, "again", theme.warning);
-            }
-            let seen = canvas.memory.record(self.partition.index, offset);
-            let has_waited = own.consumer.isolation == Isolation::ReadCommitted
-                && seen.is_some_and(|seen| seen.was_held_back);
-            if has_waited && canvas.shows(StageDetail::Sum) {
-                let is_wide = rect.width() >= stage_measures::BUTTON_WIDTH;
-                draw_note(
-                    ui,
-                    rect,
-                    if is_wide {
-                        "waited for commit"
-                    } else {
-                        "waited"
-                    },
-                    theme.text,
-                );
-            }
-        }
-        if let Some(last) = own
-            .consumer
-            .newest
-            .first()
-            .filter(|last| last.offset.0 < self.columns.offsets().start)
-        {
-            let at = pos2(self.columns.span.min, self.cards.center());
-            let text = format!("← last received offset {}", last.offset);
-            draw_text(
-                ui,
-                at,
-                Align2::LEFT_CENTER,
-                &text,
-                (theme::body(), theme.muted),
-                self.columns.span.span(),
-            );
-        }
+fn wires_of(canvas: &StageCanvas<'_>, consumer: &ConsumerSnapshot) -> Vec<SceneWire> {
+    if canvas.hides_assignment() || !consumer.state.is_alive() {
+        return Vec::new();
     }
 
-    /// Says why the consumer does not have a record, where the lesson is about that.
-    fn draw_missing(&self, ui: &Ui, canvas: &StageCanvas<'_>, offset: Offset, rect: Rect) {
-        let (consumer, theme, index) = (
-            self.consumers[self.nth].consumer,
-            canvas.theme,
-            self.partition.index,
-        );
-        let lane = canvas.snapshot.lane(&canvas.topic.name, index);
-        let Some(record) = canvas.memory.record(index, offset) else {
-            return;
-        };
-        let is_record =
-            |cell: &klar_model::RecordCell| cell.offset == offset && cell.kind == CellKind::Record;
-        if consumer.isolation == Isolation::ReadCommitted
-            && offset < self.partition.high_watermark
-            && lane.is_some_and(|lane| lane.cells.iter().any(is_record))
-        {
-            let filter = IsolationFilter::new(self.partition, lane, Isolation::ReadCommitted);
-            if filter.hides(offset) {
-                let text = if filter.is_aborted(offset) {
-                    "skipped"
-                } else {
-                    "held back"
-                };
-                draw_text(
-                    ui,
-                    rect.center(),
-                    Align2::CENTER_CENTER,
-                    text,
-                    (theme::small(), theme.muted),
-                    rect.width() + stage_measures::CARD_GAP,
-                );
-            }
-            return;
-        }
-        let Some(position) = consumer.newest.first().map(|last| last.offset + 1) else {
-            return;
-        };
-        if !canvas.shows(StageDetail::Positions) || offset < position {
-            return;
-        }
-        let group = consumer
-            .plan
-            .group()
-            .and_then(|group| canvas.snapshot.group(group));
-        let committed = group.and_then(|group| group.offset(&canvas.topic.name, index));
-        let mut received = self
-            .consumers
-            .iter()
-            .flat_map(|one| one.consumer.newest.iter());
-        let is_skipped = committed.is_some_and(|one| offset < one.committed)
-            && !received.any(|one| one.offset == offset);
-        let (style, note, color) = match consumer.state {
-            ConsumerState::Crashed if is_skipped => (CardStyle::Lost, "skipped", theme.bad),
-            ConsumerState::Running if offset - position < consumer.in_hand.cast_signed() => {
-                (CardStyle::Hollow, "to do", theme.muted)
-            }
-            _ => return,
-        };
-        canvas.card(record).with_style(style).paint(ui, rect);
-        draw_note(ui, rect, note, color);
+    // The wires of two groups cross, so only those of the newest stand out.
+    let is_newest_group = canvas.groups().last().copied() == consumer.plan.group();
+    let tone = if canvas.is_about_assignment() && is_newest_group {
+        SceneTone::Accent
+    } else {
+        SceneTone::Plain
+    };
+    let owned = consumer
+        .partitions
+        .iter()
+        .filter(|owned| owned.topic == canvas.topic.name);
+    let wires = owned.map(|owned| SceneWire {
+        to: WireEnd::Partition(owned.partition),
+        tone,
+    });
+    wires.collect()
+}
+
+/// Draws the task's button on a consumer that is running.
+pub fn draw_button(line: &mut Ui, canvas: &mut StageCanvas<'_>, client: &SceneClientId) {
+    let mut consumers = canvas.snapshot.consumers.iter();
+    let found = consumers
+        .find(|consumer| consumer.state == ConsumerState::Running && id_of(consumer) == *client);
+    let (Some(consumer), Some((nth, label))) = (found, canvas.button_on(ButtonPlace::Consumer))
+    else {
+        return;
+    };
+
+    let name = format!("{label} {}", consumer.name());
+    let button = |ui: &mut Ui| card_button(ui, &label, &name);
+    if line
+        .add_enabled(canvas.run.can_press(nth), button)
+        .clicked()
+    {
+        canvas.input = Some(LessonInput::Press(nth, Some(consumer.id.cast_signed())));
     }
 }

@@ -1,79 +1,87 @@
-//! The flags below a partition's records on the stage: committed offsets, lags and positions.
+//! The flags on a row of a lesson's scene: committed offsets, lags and positions.
 
-use egui::{Color32, Rect, Ui};
 use klar_base::ids::Offset;
 use klar_lessons::StageDetail;
 use klar_model::PartitionSnapshot;
-use klar_widgets::panels::take_top;
+use klar_widgets::topic_diagram::scene::{PartitionRow, SceneFlag, SceneFlagKind, SceneTone};
 
 use super::canvas::StageCanvas;
-use super::record_row::{OffsetColumns, draw_flag};
-use crate::features::lessons::stage_measures;
+use super::inbox::PolledRecords;
 
-/// A mark at an offset of a partition.
-struct OffsetFlag {
-    offset: Offset,
-    label: String,
-    color: Color32,
+/// The lines that the lesson's flags may come to need, so that a new one moves nothing.
+pub fn reserved_lines(canvas: &StageCanvas<'_>) -> usize {
+    // Below a committed offset stands a position, or else the place to which the offset was moved back.
+    let per_group = if canvas.shows(StageDetail::CommittedOffsets) {
+        2
+    } else {
+        usize::from(canvas.shows(StageDetail::Lag))
+            + usize::from(canvas.shows(StageDetail::Positions))
+    };
+    per_group * canvas.groups().len()
 }
 
-/// The height that a partition's flags need.
-pub fn height(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> f32 {
-    flags(canvas, partition).len() as f32 * stage_measures::FLAG_LINE
-}
-
-/// The committed offsets and positions that the lesson shows in a partition.
-fn flags(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Vec<OffsetFlag> {
-    let (theme, name) = (canvas.theme, &canvas.topic.name);
-    let mut flags = Vec::new();
+pub fn add_to_row(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot, row: &mut PartitionRow) {
     for group in canvas.groups() {
-        let known = canvas.snapshot.group(group);
-        let committed = known.and_then(|known| known.offset(name, partition.index));
-        if let Some(offset) = committed.map(|one| one.committed) {
-            if canvas.shows(StageDetail::Lag) {
-                let lag = known.and_then(|known| {
-                    known
-                        .lag_in(canvas.snapshot, name, partition, Some(offset))
-                        .lag()
-                });
-                let is_behind = lag.is_none_or(|lag| lag > 1);
-                let color = if is_behind { theme.warning } else { theme.ok };
-                let lag = lag.map_or("beyond the end".to_owned(), |lag| format!("lag {lag}"));
-                flags.push(OffsetFlag {
-                    offset,
-                    label: format!("{group}: {lag}"),
-                    color,
-                });
-            } else if canvas.shows(StageDetail::CommittedOffsets) {
-                // Beside a crashed consumer's position, the flag stays where the next consumer started.
-                let at_crash = canvas.memory.committed_at_crash(group, partition.index);
-                let (offset, label) =
-                    match at_crash.filter(|_| canvas.shows(StageDetail::Positions)) {
-                        Some(offset) => (offset, format!("committed offset {offset} at the crash")),
-                        None => (offset, format!("{group}: committed offset {offset}")),
-                    };
-                flags.push(OffsetFlag {
-                    offset,
-                    label,
-                    color: theme.ok,
-                });
-            }
+        let committed = committed_flag(canvas, partition, group);
+        let position = position_flag(canvas, partition, group);
+        if let (Some(committed), Some(position)) = (&committed, &position) {
+            row.fetched = Some(committed.offset..position.offset);
         }
-        if let Some((from, offset)) = canvas.memory.rewind(group, partition.index) {
-            let label = format!("bookmark moved back from {from} to {offset}");
-            flags.push(OffsetFlag {
-                offset,
-                label,
-                color: theme.accent,
-            });
-        }
-        if canvas.shows(StageDetail::Positions) {
-            flags.extend(position_flag(canvas, partition, group));
-        }
+
+        let rewind = canvas.memory.rewind(group, partition.index);
+        let rewind = rewind.map(|offset| SceneFlag {
+            name: group.to_owned(),
+            kind: SceneFlagKind::Position(SceneTone::Accent),
+            offset,
+            detail: Some(format!("moved back to {offset}")),
+        });
+        row.flags
+            .extend([committed, position, rewind].into_iter().flatten());
     }
-    // A pole then never crosses the label of a flag above it: labels point to the middle of the row.
-    flags.sort_by_key(|flag| (2 * flag.offset.0 - partition.log_end.0).abs());
-    flags
+
+    // A line may pass behind the filled label of a committed offset, but would strike out any other.
+    row.flags
+        .sort_by_key(|flag| matches!(flag.kind, SceneFlagKind::Position(_)));
+}
+
+pub fn committed_offset(
+    canvas: &StageCanvas<'_>,
+    partition: &PartitionSnapshot,
+    group: &str,
+) -> Option<Offset> {
+    let group = canvas.snapshot.group(group)?;
+    Some(group.offset(&canvas.topic.name, partition.index)?.committed)
+}
+
+fn committed_flag(
+    canvas: &StageCanvas<'_>,
+    partition: &PartitionSnapshot,
+    group: &str,
+) -> Option<SceneFlag> {
+    let mut offset = committed_offset(canvas, partition, group)?;
+    let at_crash = canvas.memory.committed_at_crash(group, partition.index);
+
+    let detail = if canvas.shows(StageDetail::Lag) {
+        let known = canvas.snapshot.group(group)?;
+        let lag = known.lag_in(canvas.snapshot, &canvas.topic.name, partition, Some(offset));
+        lag.lag()
+            .map_or("· beyond the end".to_owned(), |lag| format!("· lag {lag}"))
+    } else if !canvas.shows(StageDetail::CommittedOffsets) {
+        return None;
+    } else if let Some(at_crash) = at_crash.filter(|_| canvas.shows(StageDetail::Positions)) {
+        // Beside a crashed consumer's position, the flag stays where the next consumer started.
+        offset = at_crash;
+        format!("· committed offset {offset} at the crash")
+    } else {
+        format!("· committed offset {offset}")
+    };
+
+    Some(SceneFlag {
+        name: group.to_owned(),
+        kind: SceneFlagKind::Committed { can_move: false },
+        offset,
+        detail: Some(detail),
+    })
 }
 
 /// Where a group's first consumer is, or was when it crashed.
@@ -81,53 +89,22 @@ fn position_flag(
     canvas: &StageCanvas<'_>,
     partition: &PartitionSnapshot,
     group: &str,
-) -> Option<OffsetFlag> {
-    let consumers = canvas.run.consumers(canvas.snapshot, group);
-    let first = consumers.first()?;
-    let last = first
-        .newest
-        .iter()
-        .find(|record| record.partition == partition.index)?;
-    let offset = last.offset + 1;
-    let (label, color) = if first.state.is_alive() {
-        (
-            format!("Consumer A: position {offset}"),
-            canvas.theme.accent,
-        )
-    } else {
-        (
-            format!("Consumer A crashed at position {offset}"),
-            canvas.theme.bad,
-        )
-    };
-    Some(OffsetFlag {
-        offset,
-        label,
-        color,
-    })
-}
-
-/// Draws each flag on a line of its own at the bottom of `below`.
-pub fn draw(
-    ui: &Ui,
-    canvas: &StageCanvas<'_>,
-    partition: &PartitionSnapshot,
-    columns: &OffsetColumns,
-    top: f32,
-    below: Rect,
-) {
-    let flags = flags(canvas, partition);
-    let first = below.bottom() - flags.len() as f32 * stage_measures::FLAG_LINE;
-    let mut lines = Rect::from_x_y_ranges(columns.span, first..=below.bottom());
-    for flag in flags {
-        let line = take_top(&mut lines, stage_measures::FLAG_LINE);
-        draw_flag(
-            ui,
-            columns,
-            flag.offset,
-            top,
-            line,
-            (&flag.label, flag.color),
-        );
+) -> Option<SceneFlag> {
+    if !canvas.shows(StageDetail::Positions) {
+        return None;
     }
+
+    let first = *canvas.run.consumers(canvas.snapshot, group).first()?;
+    let offset = PolledRecords::of(canvas, first, partition)?.position;
+    let (verb, tone) = if first.state.is_alive() {
+        ("is", SceneTone::Accent)
+    } else {
+        ("crashed", SceneTone::Bad)
+    };
+    Some(SceneFlag {
+        name: first.name(),
+        kind: SceneFlagKind::Position(tone),
+        offset,
+        detail: Some(format!("{verb} at position {offset}")),
+    })
 }

@@ -1,22 +1,27 @@
 //! The stage on which a lesson runs. It draws only the lesson's subject, large enough to read every record.
 //!
 //! The lesson's file chooses a layout and its details (`klar_lessons::LessonStage`). Everything comes from the
-//! snapshot, or from earlier snapshots that `StageMemory` kept. `canvas` and `record_row` have what the layouts share.
+//! snapshot, or from earlier snapshots that `StageMemory` kept. Most lessons draw a scene (`diagram`).
+//! `canvas` has what all layouts share, and `record_row` the rows of those that have another shape.
 
 mod acls;
-mod assignment;
 mod canvas;
 mod consumers;
+mod diagram;
 mod failover_times;
 mod flags;
-mod log;
+mod inbox;
+mod partitioner;
 mod produce_requests;
 mod producers;
 mod queue;
 mod rebalances;
+mod record_fields;
 mod record_row;
 mod replicas;
+mod rows;
 mod schemas;
+mod send_card;
 
 use std::sync::Arc;
 
@@ -72,12 +77,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
         clicked_record: None,
         input: None,
     };
-    let mut diagram = None;
+    let mut diagram_state = active.diagram.clone();
+    let mut share_output = None;
     match lesson.stage.layout {
-        StageLayout::Log => log::draw(ui, &mut canvas, area),
-        StageLayout::Assignment => assignment::draw(ui, &mut canvas, area),
+        StageLayout::Log | StageLayout::Assignment => {
+            diagram::draw(ui, &mut canvas, &mut diagram_state, area)
+        }
         StageLayout::Rebalances => rebalances::draw(ui, &canvas, area),
-        StageLayout::Queue => diagram = queue::draw(ui, &mut canvas, area),
+        StageLayout::Queue => share_output = queue::draw(ui, &mut canvas, area),
         StageLayout::Replicas => replicas::draw(ui, &mut canvas, area),
         StageLayout::Schemas => schemas::draw(ui, &canvas, area),
         StageLayout::Acls => acls::draw(ui, &mut canvas, area),
@@ -91,8 +98,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
         // A record that the learner has opened comes first.
         view.focus.record = view.focus.record.take().or(record_to_read);
     }
-    match diagram {
-        Some(diagram) => apply_diagram_output(view, diagram),
+    match share_output {
+        Some(output) => apply_diagram_output(view, output),
         None => {
             let shown = topic.partitions.iter().take(MAX_STAGE_PARTITIONS);
             view.focus
@@ -101,7 +108,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
         }
     }
     let controller = view.state.features.get_mut::<LessonController>();
-    controller.set_form(form);
+    controller.keep_stage(form, diagram_state);
     if let Some((partition, offset)) = clicked_record {
         view.state
             .select(SelectedItem::Record(topic.name.clone(), partition, offset));

@@ -15,9 +15,10 @@ use klar_widgets::panels::{
     ARROW_HEAD, PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top,
 };
 use klar_widgets::theme::{self, size, space};
+use klar_widgets::topic_diagram::scene::{ClientCard, SceneClientId, SceneText, SceneTone};
 
 use super::canvas::StageCanvas;
-use super::producers;
+use super::{diagram, producers};
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::SeenRecord;
 
@@ -143,7 +144,7 @@ pub fn record_to_read(canvas: &StageCanvas<'_>) -> Option<RecordAddress> {
 }
 
 /// Draws the newest producers with their requests, in a strip that it takes off the top of the area.
-pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, area: &mut Rect) {
+pub fn draw(ui: &mut Ui, canvas: &StageCanvas<'_>, area: &mut Rect) {
     let attempts = attempts(canvas);
     let [least, most] = stage_measures::REQUEST_ROW;
     let row_height = ((area.height() - stage_measures::BELOW_REQUESTS) / MAX_ROWS as f32)
@@ -160,9 +161,11 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, area: &mut Rect) {
     let broker = split_columns(strip)[2];
     let broker = broker.with_max_y(broker.bottom() - space::S);
     draw_panel(ui, broker, PanelEdge::Plain);
-    let x = broker.right() - space::XL;
-    let below = pos2(x, strip.bottom() + stage_measures::CAPTION_LINE);
-    draw_arrow(ui, pos2(x, broker.bottom()), below, canvas.theme.faint);
+    let log = pos2(
+        broker.center().x,
+        take_top(area, space::L).bottom() + space::XS,
+    );
+    draw_arrow(ui, broker.center_bottom(), log, canvas.theme.faint);
 
     let mut free_rows = MAX_ROWS;
     let mut shown = Vec::new();
@@ -192,7 +195,8 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, area: &mut Rect) {
     for (attempts, rows) in shown.into_iter().rev() {
         let mut place = take_top(&mut strip, rows as f32 * row_height);
         place.max.y -= space::S;
-        draw_producer(ui, canvas, attempts.first(), split_columns(place)[0]);
+        let producer = producer_card(canvas, attempts.first());
+        diagram::draw_lone_card(ui, producer, split_columns(place)[0]);
         let height = place.height() / rows as f32;
         for attempt in attempts {
             let [_, network, broker] = split_columns(take_top(&mut place, height));
@@ -210,36 +214,29 @@ fn split_columns(rect: Rect) -> [Rect; 3] {
     [producers, network, broker]
 }
 
-fn draw_producer(
-    ui: &Ui,
-    canvas: &StageCanvas<'_>,
-    attempt: Option<&ProduceAttempt<'_>>,
-    panel: Rect,
-) {
-    let theme = canvas.theme;
+fn producer_card(canvas: &StageCanvas<'_>, attempt: Option<&ProduceAttempt<'_>>) -> ClientCard {
     let Some(client_id) = attempt.map(|attempt| &attempt.request.client_id) else {
-        return producers::draw_absent_producer(ui, canvas, panel);
+        return producers::absent_card(canvas);
     };
-    draw_panel(ui, panel, PanelEdge::Plain);
-    let mut inside = panel.shrink2(vec2(space::M, space::S));
-    let mut draw_line = |text: &str, font, color| {
-        let line = take_top(&mut inside, stage_measures::TITLE_LINE);
-        draw_phrases(ui, line, [(text, font, color)]);
+    let mut known = canvas.snapshot.producers.iter();
+    let Some(own) = known.find(|producer| producer.client_id() == *client_id) else {
+        let id = SceneClientId(format!("client {client_id}"));
+        return ClientCard::producer(id, klar_model::one_line(client_id));
     };
-    let mut producers = canvas.snapshot.producers.iter();
-    let Some(own) = producers.find(|one| one.client_id() == *client_id) else {
-        let name = klar_model::one_line(client_id);
-        return draw_line(&name, theme::headline(), theme.text);
-    };
+
     let setting = if own.plan.settings.idempotence {
         "idempotence on"
     } else {
         "idempotence off"
     };
     let sent = format!("sent {}", format::pluralize(own.sent, "record"));
-    draw_line(&own.plan.name, theme::headline(), theme.text);
-    draw_line(setting, theme::heading(), theme.text);
-    draw_line(&sent, theme::body(), theme.muted);
+    ClientCard {
+        details: vec![
+            SceneText::new(setting, SceneTone::Plain),
+            SceneText::new(sent, SceneTone::Muted),
+        ],
+        ..producers::build_card(canvas, own)
+    }
 }
 
 /// Draws the arrow to the broker, with the record on it.

@@ -34,10 +34,7 @@ pub fn draw(
         &format!("on topic {}, {partitions}", topic.name),
     );
     let consumers = canvas.run.share_consumers(snapshot, group);
-    let names = (1..).zip(consumers);
-    let names: Vec<_> = names
-        .map(|(number, one)| (one.id, format!("Worker {number}")))
-        .collect();
+    let names = Vec::from_iter(consumers.iter().map(|one| (one.id, one.name())));
     let selected_record = match canvas.selection {
         SelectedItem::Record(name, PARTITION, offset) if *name == topic.name => Some(*offset),
         _ => None,

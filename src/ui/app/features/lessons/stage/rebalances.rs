@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Time;
-use klar_model::{ConsumerMode, ConsumerState, MemberProtocol};
+use klar_model::{ConsumerMode, ConsumerSnapshot, ConsumerState, MemberProtocol};
 use klar_query::format;
 use klar_widgets::first_that_fits;
 use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::theme::{self, radius, space};
 
 use super::canvas::StageCanvas;
-use super::consumers::{self, StageConsumer};
+use super::consumers;
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::{ReadingSpan, revokes_everything};
 
@@ -156,8 +156,8 @@ enum GapCause {
 impl GapCause {
     fn of(
         canvas: &StageCanvas<'_>,
-        last_reader: Option<&StageConsumer<'_>>,
-        consumers: &[StageConsumer<'_>],
+        last_reader: Option<&ConsumerSnapshot>,
+        consumers: &[&ConsumerSnapshot],
         gap: Range<Time>,
     ) -> GapCause {
         let began = canvas.memory.acted_at.or(canvas.memory.asked_at);
@@ -167,8 +167,8 @@ impl GapCause {
         let Some(one) = last_reader else {
             return GapCause::Rebalance;
         };
-        match &one.consumer.plan.reads {
-            _ if one.consumer.state == ConsumerState::Crashed => GapCause::Crash(one.name.clone()),
+        match &one.plan.reads {
+            _ if one.state == ConsumerState::Crashed => GapCause::Crash(one.name()),
             ConsumerMode::Group(member)
                 if !matches!(member.protocol, MemberProtocol::Classic { .. }) =>
             {
@@ -178,28 +178,28 @@ impl GapCause {
                 .iter()
                 .find(|other| has_slow_polls(other) && holds_up(canvas, other, &gap))
                 .map_or(GapCause::Rebalance, |slow| {
-                    GapCause::SlowMember(slow.name.clone())
+                    GapCause::SlowMember(slow.name())
                 }),
         }
     }
 }
 
-fn has_slow_polls(member: &StageConsumer<'_>) -> bool {
-    let plan = &member.consumer.plan;
+fn has_slow_polls(member: &ConsumerSnapshot) -> bool {
+    let plan = &member.plan;
     matches!(&plan.reads, ConsumerMode::Group(settings)
         if plan.rate > 0.0 && f64::from(settings.max_poll_records) / plan.rate > SLOW_POLL_SECONDS)
 }
 
 /// Whether a member that has to give up its partitions still had one halfway through a gap.
-fn holds_up(canvas: &StageCanvas<'_>, member: &StageConsumer<'_>, gap: &Range<Time>) -> bool {
-    let group = member.consumer.plan.group().unwrap_or_default();
+fn holds_up(canvas: &StageCanvas<'_>, member: &ConsumerSnapshot, gap: &Range<Time>) -> bool {
+    let group = member.plan.group().unwrap_or_default();
     let halfway = Time(gap.start.0.midpoint(gap.end.0));
 
-    revokes_everything(member.consumer)
+    revokes_everything(member)
         && canvas.partitions().iter().any(|partition| {
             let spans = canvas.memory.reading_spans(group, partition.index);
             let span = spans.iter().rfind(|span| span.since <= halfway);
-            span.is_some_and(|span| span.consumer == Some(member.consumer.id))
+            span.is_some_and(|span| span.consumer == Some(member.id))
         })
 }
 
@@ -269,7 +269,7 @@ fn draw_bar(
     canvas: &StageCanvas<'_>,
     clock: &BarClock,
     spans: &[ReadingSpan],
-    consumers: &[StageConsumer<'_>],
+    consumers: &[&ConsumerSnapshot],
     bar: Rect,
 ) -> Vec<ReadingGap> {
     let theme = canvas.theme;
@@ -298,15 +298,15 @@ fn draw_bar(
             gaps.push(ReadingGap { rect, ms, cause });
             continue;
         };
-        last_reader = consumers.iter().find(|one| one.consumer.id == id);
-        let hue = theme.keys[last_reader.map_or(0, |one| 2 * one.number) % theme.keys.len()];
+        last_reader = consumers.iter().copied().find(|one| one.id == id);
+        let number = last_reader.and_then(|reader| reader.number).unwrap_or(1);
+        let hue = theme.keys[2 * (number as usize).saturating_sub(1) % theme.keys.len()];
         ui.painter()
             .rect_filled(rect, radius::SMALL, theme.heat_fill(hue));
         if let Some(reader) = last_reader {
-            let letter = reader.name.rsplit(' ').next().unwrap_or_default();
-            let mut labels = vec![reader.name.clone(), letter.to_owned()];
+            let mut labels = vec![reader.name(), number.to_string()];
             if has_slow_polls(reader) {
-                labels.insert(0, format!("{} (slow)", reader.name));
+                labels.insert(0, format!("{} (slow)", reader.name()));
             }
             draw_label(ui, rect, &labels, theme.text);
         }

@@ -1,4 +1,4 @@
-//! A row of record cards on the stage: where each offset goes, and the brackets, flags and notes around the cards.
+//! A row of record cards in the layouts that draw no scene: where each offset goes, and the brackets and notes around the cards.
 
 use std::ops::Range;
 
@@ -41,12 +41,6 @@ impl OffsetColumns {
             first,
             count,
         }
-    }
-
-    /// The same columns, showing the newest of `end` offsets.
-    pub fn ending_at(self, end: i64) -> OffsetColumns {
-        let first = (end - self.count).max(0);
-        OffsetColumns { first, ..self }
     }
 
     pub fn offsets(&self) -> Range<i64> {
@@ -143,49 +137,6 @@ pub fn draw_bracket(
         label,
         (theme::small_heading(), color),
         width,
-    );
-}
-
-/// Draws a pole in front of an offset's card, from `top` down to a line that holds its label.
-pub fn draw_flag(
-    ui: &Ui,
-    columns: &OffsetColumns,
-    offset: Offset,
-    top: f32,
-    line: Rect,
-    (label, color): (&str, Color32),
-) {
-    let style = (theme::heading(), color);
-    let width = columns.span.span();
-    if offset.0 < columns.offsets().start {
-        draw_text(
-            ui,
-            line.left_center(),
-            Align2::LEFT_CENTER,
-            &format!("← {label}"),
-            style,
-            width,
-        );
-        return;
-    }
-    let x = columns.left(offset.0) - stage_measures::CARD_GAP / 2.0;
-    ui.painter().vline(
-        x,
-        top..=line.bottom() - space::XS / 2.0,
-        Stroke::new(size::LINE_STRONG, color),
-    );
-    let (align, shift) = if x > columns.span.center() {
-        (Align2::RIGHT_CENTER, -space::S)
-    } else {
-        (Align2::LEFT_CENTER, space::S)
-    };
-    draw_text(
-        ui,
-        pos2(x + shift, line.center().y),
-        align,
-        label,
-        style,
-        width / 2.0,
     );
 }
 

@@ -2,16 +2,17 @@
 
 use std::ops::Range;
 
-use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, pos2, vec2};
+use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, Vec2, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_lessons::{ButtonPlace, StageDetail};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use klar_query::requests::waiting_records;
 use klar_widgets::input::focus_group::FocusGroup;
+use klar_widgets::marks;
 use klar_widgets::panels::{PanelEdge, draw_arrow, draw_panel, draw_phrases, draw_text, take_top};
 use klar_widgets::record_card::CardStyle;
-use klar_widgets::theme::{self, size, space};
+use klar_widgets::theme::{self, overview, size, space};
 
 use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
@@ -37,7 +38,7 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
         failover_times::draw(ui, canvas, times);
         area = rest;
     }
-    let wire_start = producers::draw_strip(ui, canvas, &mut area, false);
+    let wire_start = producers::draw_strip(ui, canvas, &mut area);
     area.min.x += if wire_start.is_some() {
         stage_measures::GUTTER
     } else {
@@ -196,7 +197,19 @@ fn draw_broker(
     let (status, color, edge) = broker_status(canvas, broker, partition);
     draw_panel(ui, panel, edge);
     let mut inside = panel.shrink2(vec2(space::M, stage_measures::ROW_PADDING));
-    let title = take_top(&mut inside, stage_measures::TITLE_LINE);
+    let mut title = take_top(&mut inside, stage_measures::TITLE_LINE);
+    if let Some(replica) = partition.replica(broker.id) {
+        let role = ReplicaDisplayRole::of(partition, replica);
+        let letter = if role == ReplicaDisplayRole::Leader {
+            "L"
+        } else {
+            "F"
+        };
+        let square =
+            Align2::LEFT_CENTER.anchor_size(title.left_center(), Vec2::splat(overview::REPLICA));
+        marks::paint_replica(ui, square, role, letter);
+        title.min.x = square.right() + space::S;
+    }
     let name = format!("Broker {}", broker.id);
     draw_phrases(
         ui,
@@ -261,10 +274,8 @@ impl ReplicaRow<'_> {
         let (memory, index, replica) = (canvas.memory, self.partition.index, self.replica);
         let place = format!("Broker {}", replica.broker);
         let tab_stop = FocusGroup::begin(ui);
-        for offset in self
-            .columns
-            .offsets_below(replica.log_end.max(Offset(self.lost.end)))
-        {
+        let end = replica.log_end.max(Offset(self.lost.end));
+        for offset in self.columns.offsets_below(end) {
             let rect = self.columns.card(offset.0, self.cards);
             if (replica.log_start..replica.log_end).contains(&offset) {
                 // The epoch proves which record a replica has at an offset.
@@ -272,12 +283,8 @@ impl ReplicaRow<'_> {
                 let Some(record) = memory.record_of_epoch(index, offset, epoch) else {
                     continue;
                 };
-                let is_in_memory = canvas.shows(StageDetail::Synced)
-                    && memory
-                        .synced(replica.broker)
-                        .is_some_and(|synced| offset >= synced);
                 let mut card = canvas.card(record);
-                if self.is_down() || is_in_memory {
+                if self.is_down() {
                     card = card.with_style(CardStyle::Faded);
                 }
                 canvas.draw_record(ui, rect, &card, (index, offset), &place);
@@ -289,6 +296,9 @@ impl ReplicaRow<'_> {
                     .card(record)
                     .with_style(CardStyle::Lost)
                     .paint(ui, rect);
+            } else if (replica.log_end..self.partition.high_watermark).contains(&offset) {
+                // A record beyond the high watermark may just be on its way.
+                marks::paint_missing_slot(ui, rect, false);
             } else {
                 continue;
             }
