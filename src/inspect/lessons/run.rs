@@ -190,6 +190,15 @@ impl LessonRun {
         self.runner.changes.wants_pause()
     }
 
+    /// Whether the lesson is about to resume time, or has sent that command and waits for its outcome.
+    pub fn is_resuming_time(&self) -> bool {
+        let Some(LessonAction::Run(next)) = self.runner.pending_actions.front() else {
+            return false;
+        };
+        let name = next.get("command").and_then(toml::Value::as_str);
+        self.runner.failure.is_none() && name == Some("resume_time")
+    }
+
     /// Chooses a guess, which starts the step's actions.
     pub fn guess(&mut self, nth: usize) {
         let is_open = self.phase == LessonPhase::Asking && self.missing_broker().is_none();

@@ -107,7 +107,8 @@ impl LessonStall {
         let missing = run.missing_broker();
         let is_idle = matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
         let needs_time = missing.is_some() || !is_idle || run.is_hands_on();
-        if needs_time && !run.wants_time_paused() && snapshot.pace.paused {
+        let is_own_pause = run.wants_time_paused() || run.is_resuming_time();
+        if needs_time && !is_own_pause && snapshot.pace.paused {
             return search.paused_time();
         }
 
