@@ -9,8 +9,8 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_diagnosis::runs::member_name;
 use klar_model::{
-    ClusterSnapshot, ConsumerState, EventKind, GroupSnapshot, MAX_TOPIC_EVENTS, ShareGroupSnapshot,
-    TopicEvent, TopicEventKind, TopicPartitions,
+    ClusterSnapshot, ConsumerState, EventKind, GroupSnapshot, GroupState, MAX_TOPIC_EVENTS,
+    ShareGroupSnapshot, TopicEvent, TopicEventKind, TopicPartitions,
 };
 
 use crate::command_result::CommandResult;
@@ -196,7 +196,7 @@ fn has_just_been_empty(snapshot: &ClusterSnapshot, name: &str) -> bool {
     let mut recent =
         newest.take_while(|event| snapshot.time.since_us(event.time) < MAX_LISTING_DELAY_US);
     recent.any(|event| {
-        matches!(&event.kind, EventKind::GroupChanged { group, from, .. } if group == name && from == "Empty")
+        matches!(&event.kind, EventKind::GroupChanged { group, from, .. } if group == name && GroupState::from_name(from) == GroupState::Empty)
     })
 }
 

@@ -40,7 +40,6 @@ use klar_model::{
     ClusterSnapshot, Command, RegistryCommand, SnapshotFocus, TrafficQuery, VisibleRows,
 };
 use klar_query::history::MetricsHistory;
-use klar_query::history::request_animations::RequestAnimations;
 use klar_query::internal_topics::SchemasTopicMarker;
 use klar_query::source_profile::SourceProfile;
 use klar_query::{format, scenes};
@@ -50,13 +49,12 @@ use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_widgets::input::click_guard;
 
 use self::components::record_colours::{observe_colours, send_label_requests};
+use self::components::what_if::state::{self as what_if, WhatIfState};
 use self::context::main_view::MainView;
 use self::context::state::notices::{NoticePolicy, NoticeQueue};
 use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
 use self::context::{LatestState, ViewContext};
 use self::desktop::child_instance::ChildInstances;
-
-use self::components::what_if::state::{self as what_if, WhatIfState};
 pub use self::desktop::open_error::WindowOpenError;
 pub use self::desktop::run::{WindowOptions, run, run_projects, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
@@ -84,7 +82,6 @@ pub struct App {
     drawn_snapshot: Option<Arc<ClusterSnapshot>>,
     state: UiState,
     history: MetricsHistory,
-    request_animations: RequestAnimations,
     recorder: SnapshotRecorder,
     past: SnapshotPlayer,
     /// The snapshots come from a running cluster, not from a recording.
@@ -132,7 +129,6 @@ impl App {
             lesson_clients: LessonClientFilter::default(),
             drawn_snapshot: None,
             history: MetricsHistory::default(),
-            request_animations: RequestAnimations::default(),
             recorder: SnapshotRecorder::default(),
             past: SnapshotPlayer::default(),
             is_live: true,
@@ -258,6 +254,7 @@ impl App {
         if !shell::zoom::prepare_frame(ui.ctx(), self.state.preferences.zoom) {
             return;
         }
+        self.choose_motion(ui.ctx());
         self.update_attachment();
         match &self.state.attachment {
             Some(status) if status.received_at.is_none() => {
@@ -330,8 +327,6 @@ impl App {
             snapshot: shown,
             state: &mut self.state,
             history: past.map_or(&self.history, |past| &past.history),
-            request_animations: past
-                .map_or(&self.request_animations, |past| &past.request_animations),
             recording,
             present,
             notices: &mut self.notices,
@@ -354,13 +349,7 @@ impl App {
         actions::run_pressed_shortcuts(&ctx, order, &mut context);
         shell::draw(ui, &mut self.views, &mut context);
         self.dialogs.draw(&ctx, &self.views, &mut context);
-        if let Some(name) = klar_widgets::take_name_to_copy(&ctx) {
-            context.copy(name, "Name copied");
-        }
-        shell::draw_notices(&ctx, &mut context);
-        transfers::file_drop::handle_file_drop(&ctx, &mut context);
-        shell::draw_glossary_popup(&ctx, &mut context);
-        shell::draw_keys_and_clicks(&ctx, &mut context);
+        draw_overlays(&ctx, &mut context);
         shell::routing::open_requested(&mut context);
         crate::components::bulk_changes::advance(&mut context);
         let wanted_traffic = context.wanted_traffic.take();
@@ -375,6 +364,7 @@ impl App {
         self.store_unsent_edits(&ctx);
         self.schedule_repaint(&ctx, wall);
         self.schedule_lock_repaint(&ctx, &snapshot);
+        self.schedule_diagram_repaint(&ctx);
     }
 
     fn send_focus(&mut self, focus: SnapshotFocus, visible_rows: VisibleRows) {
@@ -432,7 +422,6 @@ impl App {
         }
         let rate_time = self.rate_time(wall);
         self.history.observe_live(now, rate_time, snapshot);
-        self.request_animations.observe(wall, snapshot);
         let has_question = self.state.features.get::<WhatIfState>().is_active();
         if self.state.playback.is_none() && !has_question {
             // A lesson is suspended while the user looks at the past, and begins only once a question is put back.
@@ -588,4 +577,15 @@ fn snapshot_age_us(snapshot: &ClusterSnapshot) -> u64 {
 
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// Draws what floats above the views and the dialogs.
+fn draw_overlays(ctx: &egui::Context, context: &mut ViewContext<'_>) {
+    if let Some(name) = klar_widgets::take_name_to_copy(ctx) {
+        context.copy(name, "Name copied");
+    }
+    shell::draw_notices(ctx, context);
+    transfers::file_drop::handle_file_drop(ctx, context);
+    shell::draw_glossary_popup(ctx, context);
+    shell::draw_keys_and_clicks(ctx, context);
 }

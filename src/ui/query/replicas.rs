@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use klar_base::ids::{BrokerId, Offset, Time};
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::word_lists::join_with_and;
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_model::{
@@ -28,6 +28,12 @@ pub enum ReplicaDisplayRole {
     Failed,
     /// Its broker has not reported it.
     Unknown,
+}
+
+/// The leader epoch in which the record at an offset was written, according to a log's epoch history.
+pub fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> LeaderEpoch {
+    let found = epochs.iter().rfind(|(_, start)| *start <= offset);
+    found.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
 }
 
 impl ReplicaDisplayRole {

@@ -53,20 +53,22 @@ impl RecordCard {
     /// The card of a committed record in a lane. Only a short lane has values, and all keys; see
     /// [`klar_model::PREVIEWED_CELLS`]. A value that the record is coloured by takes the first line, above the key.
     pub fn of_cell(lane: &RecordLane, cell: &RecordCell, keys: &KeyPalette) -> RecordCard {
-        let marker = |text: &str, style| RecordCard {
-            key: text.to_owned(),
-            value: String::new(),
-            shade: KeyShade::Null,
-            style,
-        };
         let style = match cell.kind {
             CellKind::Commit => {
-                return marker("COMMIT", CardStyle::Marker(TransactionOutcome::Committed));
+                return RecordCard::without_record(
+                    "COMMIT",
+                    CardStyle::Marker(TransactionOutcome::Committed),
+                );
             }
             CellKind::Abort => {
-                return marker("ABORT", CardStyle::Marker(TransactionOutcome::Aborted));
+                return RecordCard::without_record(
+                    "ABORT",
+                    CardStyle::Marker(TransactionOutcome::Aborted),
+                );
             }
-            CellKind::OtherControl => return marker("control", CardStyle::Hollow),
+            CellKind::OtherControl => {
+                return RecordCard::without_record("control", CardStyle::Hollow);
+            }
             CellKind::Tombstone => CardStyle::Tombstone,
             CellKind::Record => CardStyle::Solid,
         };
@@ -133,9 +135,23 @@ impl RecordCard {
         }
     }
 
+    /// A grey card, for an offset whose record is absent or not known.
+    pub fn without_record(text: &str, style: CardStyle) -> RecordCard {
+        RecordCard {
+            key: text.to_owned(),
+            value: String::new(),
+            shade: KeyShade::Null,
+            style,
+        }
+    }
+
+    pub fn is_marker(&self) -> bool {
+        matches!(self.style, CardStyle::Marker(_))
+    }
+
     /// The same card in another style. A marker stays a marker.
     pub fn with_style(mut self, style: CardStyle) -> RecordCard {
-        if !matches!(self.style, CardStyle::Marker(_)) {
+        if !self.is_marker() {
             self.style = style;
         }
         self

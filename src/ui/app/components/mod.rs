@@ -34,6 +34,7 @@ pub mod problem_cards;
 pub mod progress_checklist;
 pub mod recent_events;
 pub mod record_colours;
+pub mod record_producers;
 pub mod record_search;
 pub mod registry_address;
 pub mod registry_switch;

@@ -33,7 +33,6 @@ use klar_model::{
 };
 use klar_query::format;
 use klar_query::groups::only_awaits_commit;
-use klar_query::history::request_animations::RequestAnimations;
 use klar_query::history::{ClusterRates, MetricsHistory};
 use klar_query::short_names::ShortNames;
 use klar_query::source_profile::SourceProfile;
@@ -50,7 +49,6 @@ pub struct ViewContext<'a> {
     pub snapshot: &'a Arc<ClusterSnapshot>,
     pub state: &'a mut UiState,
     pub history: &'a MetricsHistory,
-    pub request_animations: &'a RequestAnimations,
     /// The snapshots of the last minutes.
     pub recording: &'a SnapshotRecording,
     /// The newest state while the past is shown; `None` while the present is shown.

@@ -14,6 +14,7 @@ use klar_source::recording::SnapshotRecording;
 use klar_source::remote::RemoteBackend;
 use klar_widgets::input::file_drop;
 use klar_widgets::theme;
+use klar_widgets::topic_diagram::{self, MotionMode};
 
 use super::open_error::{WindowOpenError, classify};
 use super::placement::{SMALL_SCREEN_MIN, fit_to_screen};
@@ -139,6 +140,7 @@ pub(super) fn run_native<'a>(
     let mut was_open = false;
     let creator: eframe::AppCreator<'_> = Box::new(|creation| {
         theme::install(&creation.egui_ctx);
+        topic_diagram::set_motion_mode(&creation.egui_ctx, MotionMode::Full);
         let app = create(creation);
         was_open = true;
         Ok(app)

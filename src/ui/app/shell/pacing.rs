@@ -10,6 +10,7 @@ use std::time::Duration;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, CommandId, EventCategory, EventKind};
 use klar_source::recording::{DENSE_AFTER_EVENT_US, has_notable_event_after};
+use klar_widgets::topic_diagram::FrameDemand;
 
 use crate::desktop::run::MIN_REPAINT_DELAY;
 
@@ -177,6 +178,21 @@ impl WindowPacer {
             STEADY_ANIMATION_INTERVAL.max(self.repaint_delay)
         } else {
             BACKGROUND_ANIMATION_INTERVAL.max(self.repaint_delay)
+        }
+    }
+
+    /// The time between two frames of a topic's diagram. Zero stands for the display's rate.
+    pub fn diagram_interval(&self, demand: FrameDemand) -> Duration {
+        let is_costly = self.repaint_delay > MIN_REPAINT_DELAY;
+        match demand {
+            FrameDemand::Slow => STEADY_ANIMATION_INTERVAL,
+            FrameDemand::Gliding | FrameDemand::Flying if self.is_watched && !is_costly => {
+                Duration::ZERO
+            }
+            // The user may be typing into a terminal beside the window. Flights are rare, unlike the slides of a busy topic.
+            FrameDemand::Flying => ANIMATION_INTERVAL,
+            FrameDemand::Gliding if self.is_watched => ANIMATION_INTERVAL,
+            FrameDemand::Gliding => self.animation_interval(),
         }
     }
 

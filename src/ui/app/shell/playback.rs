@@ -9,7 +9,6 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 use klar_query::history::MetricsHistory;
-use klar_query::history::request_animations::RequestAnimations;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::{RecordedFrame, SnapshotRecording};
 
@@ -34,7 +33,6 @@ pub struct SnapshotPlayer {
 pub struct PastMoment {
     pub snapshot: Arc<ClusterSnapshot>,
     pub history: MetricsHistory,
-    pub request_animations: RequestAnimations,
     /// Cluster time.
     pub now: Time,
     /// The wall time at that moment, against which rates are measured.
@@ -79,7 +77,6 @@ impl SnapshotPlayer {
         shown
             .history
             .observe(shown.now, shown.recorded_wall_time, &shown.snapshot);
-        shown.request_animations.observe(wall, &shown.snapshot);
         Some(self.current.insert(shown))
     }
 
@@ -89,7 +86,7 @@ impl SnapshotPlayer {
 }
 
 impl PastMoment {
-    /// Builds a moment without playing up to it, so no earlier request is still animated.
+    /// Builds a moment without playing up to it.
     fn seek(
         recording: &SnapshotRecording,
         nth: usize,
@@ -100,7 +97,6 @@ impl PastMoment {
         let (moment, snapshot) = (recording.frame(first)?, recording.snapshot(first)?);
         let mut shown = PastMoment {
             history: present.as_of(moment.at, snapshot.event_number),
-            request_animations: RequestAnimations::default(),
             now: moment.at,
             recorded_wall_time: moment.seen,
             source: RecordedSource::new(Arc::clone(&snapshot)),
@@ -110,7 +106,6 @@ impl PastMoment {
         while let Some(nth) = before.pop() {
             shown.apply_snapshot(recording, nth);
         }
-        shown.request_animations = RequestAnimations::default();
         Some(shown)
     }
 

@@ -8,6 +8,7 @@ use klar_model::ClusterSnapshot;
 use klar_query::replicas::{has_session_countdown, is_up};
 use klar_query::source_profile::SourceProfile;
 use klar_widgets::share_diagram;
+use klar_widgets::topic_diagram::{self, MotionMode};
 
 use super::pacing::{ANIMATION_INTERVAL, ShownContent, WindowActivity, WindowPacer};
 use crate::components::what_if::state::WhatIfState;
@@ -170,12 +171,6 @@ impl App {
     }
 
     fn schedule_animation_repaint(&self, ctx: &egui::Context) {
-        let are_links_shown = self.state.location.view == ViewKey::Cluster
-            && self.state.location.open_broker.is_none();
-        let animations = self
-            .past
-            .current()
-            .map_or(&self.request_animations, |past| &past.request_animations);
         if self
             .state
             .playback
@@ -183,14 +178,28 @@ impl App {
         {
             ctx.request_repaint_after(ANIMATION_INTERVAL);
         }
-        if are_links_shown && animations.is_animating() {
-            let pause = if self.state.preferences.reduce_motion {
-                Duration::from_millis(SLOW_REPAINT_MS)
+    }
+
+    /// Tells this frame's diagrams whether the user wants them to move. Only a window on a display lets them move at all.
+    pub(crate) fn choose_motion(&self, ctx: &egui::Context) {
+        if topic_diagram::motion_mode(ctx) != MotionMode::Still {
+            let is_reduced = self.state.preferences.reduce_motion;
+            let mode = if is_reduced {
+                MotionMode::Reduced
             } else {
-                let pacer = self.pacer.as_ref();
-                pacer.map_or(ANIMATION_INTERVAL, WindowPacer::animation_interval)
+                MotionMode::Full
             };
-            ctx.request_repaint_after(pause);
+            topic_diagram::set_motion_mode(ctx, mode);
+        }
+    }
+
+    /// Requests another frame if this one showed a topic's diagram in motion.
+    pub(crate) fn schedule_diagram_repaint(&self, ctx: &egui::Context) {
+        if let Some(demand) = topic_diagram::take_frame_demand(ctx) {
+            let pacer = self.pacer.as_ref();
+            ctx.request_repaint_after(
+                pacer.map_or(ANIMATION_INTERVAL, |pacer| pacer.diagram_interval(demand)),
+            );
         }
     }
 

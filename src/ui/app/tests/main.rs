@@ -58,6 +58,7 @@ mod lessons;
 mod log_marks;
 mod log_states;
 mod looks;
+mod motion;
 mod names;
 mod numbers;
 mod open_forms;

@@ -5,7 +5,6 @@
 //! module has no clock; the time is passed in.
 
 mod groups;
-pub mod request_animations;
 mod write_rates;
 
 use std::collections::{HashMap, VecDeque};

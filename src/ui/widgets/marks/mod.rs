@@ -100,6 +100,27 @@ pub fn paint_replica(ui: &Ui, rect: Rect, role: ReplicaDisplayRole, text: &str) 
     ui.painter().galley(place.min.round(), text, ink);
 }
 
+/// Paints the ring of somebody who waits for a timeout, of which this share is left.
+pub fn paint_timeout_ring(ui: &Ui, rect: Rect, share_left: f32) {
+    const SEGMENTS: usize = 32;
+
+    let theme = ColorTheme::of(ui);
+    let radius = (rect.width() - measure::RING) / 2.0;
+    ui.painter().circle_stroke(
+        rect.center(),
+        radius,
+        Stroke::new(measure::RING, theme.line),
+    );
+
+    let turn = share_left.clamp(0.0, 1.0) * std::f32::consts::TAU;
+    let arc = (0..=SEGMENTS).map(|step| {
+        let angle = turn * step as f32 / SEGMENTS as f32;
+        rect.center() + radius * egui::vec2(angle.sin(), -angle.cos())
+    });
+    ui.painter()
+        .line(arc.collect(), Stroke::new(measure::RING, theme.warning));
+}
+
 /// How much a flag stands out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlagStyle {

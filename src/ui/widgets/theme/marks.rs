@@ -6,3 +6,4 @@ pub const WATERMARK_GAP: f32 = 3.0;
 pub const FETCHED_BAR: f32 = 3.0;
 pub const MARKER_TICK: f32 = 3.0;
 pub const BARE_BANNER: [f32; 2] = [6.0, 6.0];
+pub const RING: f32 = 3.0;

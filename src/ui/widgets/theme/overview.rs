@@ -46,6 +46,16 @@ pub const PARTITION_NOTE: f32 = 64.0;
 pub const MIN_WIDTH_FOR_NOTE: f32 = 480.0;
 pub const REPLICA: f32 = 16.0;
 
+/// An unfolded partition wants this height, and that of a line for each replica.
+pub const UNFOLDED_FRAME: f32 = 112.0;
+pub const UNFOLDED_LINE: f32 = 62.0;
+pub const LINE_GAP: f32 = 8.0;
+pub const WATERMARK_LINE: f32 = 18.0;
+/// The square and the name left of a replica's line.
+pub const LARGE_REPLICA: f32 = 22.0;
+pub const REPLICA_NAME: f32 = 72.0;
+pub const FLYING_CARD: [f32; 2] = [50.0, 28.0];
+
 pub const RECORD_WIDTH: [f32; 2] = [54.0, 104.0];
 pub const RECORD_HEIGHT: [f32; 2] = [18.0, 60.0];
 /// A scene that asks for many slots gets cards that are at least this wide.

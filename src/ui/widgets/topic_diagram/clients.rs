@@ -1,6 +1,6 @@
 //! The cards of the producers and the consumers.
 
-use egui::{Align, Layout, Rect, Ui, vec2};
+use egui::{Align, Id, Layout, Rect, Ui, vec2};
 
 use super::scene::{ClientCard, SceneItem};
 use super::stack::{self, StackLayout};
@@ -30,7 +30,12 @@ pub fn draw(
             let heading_height = f32::from(card.heading.is_some()) * measure::CLIENT_HEADING;
             let span = layout.span(index);
             let excess = (span.span() - heading_height - card.max_height).max(0.0);
-            let mut rect = view.place(span.shrink(excess / 2.0));
+            let span = stack::glide_span(
+                &mut pass.state.motion,
+                id.with(&card.id),
+                span.shrink(excess / 2.0),
+            );
+            let mut rect = view.place(span);
 
             if let Some(heading) = &card.heading {
                 let id = ui.scope_id().with((&card.id, "heading"));
@@ -86,6 +91,10 @@ fn draw_card(
     let mut inside = rect.shrink2(vec2(space::S, padding));
     let head = take_top(&mut inside, measure::TEXT_LINE);
     let mut head = control_line(ui, id.with("head"), head, Align::Max);
+    if let Some(left) = card.timeout_left {
+        let (_, ring) = head.allocate_space(egui::Vec2::splat(measure::TEXT_LINE));
+        crate::marks::paint_timeout_ring(ui, ring, left);
+    }
     fitted_label(
         &mut head,
         &card.status.wordings,
@@ -102,6 +111,23 @@ fn draw_card(
         inside.max.y = controls.top();
     }
 
+    draw_details(ui, id, card, &mut inside);
+    if let Some(received) = &card.inbox {
+        inbox::draw(ui, pass, &card.id, received, inside);
+    }
+
+    if card.has_controls {
+        host.draw_controls(
+            &mut control_line(ui, id.with("controls"), controls, Align::Min),
+            &card.id,
+        );
+    }
+}
+
+/// Draws as many details as fit, and takes their room off the card's inside.
+fn draw_details(ui: &mut Ui, id: Id, card: &ClientCard, inside: &mut Rect) {
+    let theme = ColorTheme::of(ui);
+
     // The inbox takes precedence over the details, but its greatest cards only over those after the first.
     let mut room = inside.height();
     if card.inbox.is_some() && room >= inbox::LEAST_HEIGHT {
@@ -114,7 +140,7 @@ fn draw_card(
         .take((room / measure::TEXT_LINE) as usize)
         .enumerate()
     {
-        let line = take_top(&mut inside, measure::TEXT_LINE);
+        let line = take_top(inside, measure::TEXT_LINE);
         let mut line = control_line(ui, id.with(index), line, Align::Min);
         let wordings = text
             .wordings
@@ -125,16 +151,6 @@ fn draw_card(
             &Vec::from_iter(wordings),
             theme::small(),
             text.tone.color(theme),
-        );
-    }
-    if let Some(received) = &card.inbox {
-        inbox::draw(ui, pass, id, received, inside);
-    }
-
-    if card.has_controls {
-        host.draw_controls(
-            &mut control_line(ui, id.with("controls"), controls, Align::Min),
-            &card.id,
         );
     }
 }

@@ -1,16 +1,19 @@
 //! The flags on a row. One that can move reports a seek when it is dragged, or moved with the arrow keys.
 
-use egui::{Rangef, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use egui::{Id, Rangef, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_query::format;
 
 use super::DiagramPass;
 use super::geometry::StripGeometry;
+use super::motion::{FrameDemand, Glide, MotionMode};
 use super::scene::{PartitionRow, RowId, SceneFlag, SceneFlagKind, SceneItem};
 use super::slots::LogSlots;
 use crate::marks::flag_drag::{FlagInput, FlagMove, FlagTrack, explain_flag};
 use crate::marks::{self, FlagLabel, FlagStyle};
 use crate::theme::{ColorTheme, overview as measure, size, space};
+
+const WAIT_AFTER_DROP_S: f64 = 0.4;
 
 #[derive(Debug, Clone)]
 pub struct MovingFlag {
@@ -44,10 +47,12 @@ pub fn draw(
     let mut placed = Vec::new();
     for (line, flag) in row.flags.iter().filter(|flag| !is_minor(flag)).enumerate() {
         let line = line.min(pass.scene.style.flag_lines.saturating_sub(1));
-        placed.push(place_on_line(ui, flag, line, strip, moving));
+        let glide = glide_of(ui, pass, row, flag, moving);
+        placed.push(place_on_line(ui, (flag, &glide), line, strip, moving));
     }
     for flag in row.flags.iter().filter(is_minor) {
-        placed.push(place_in_free_room(ui, flag, strip, &placed));
+        let glide = glide_of(ui, pass, row, flag, None);
+        placed.push(place_in_free_room(ui, (flag, &glide), strip, &placed));
     }
 
     // The poles come first, so that none crosses a label, and those of minor flags lie below the others.
@@ -67,6 +72,42 @@ pub fn draw(
     }
 }
 
+fn flag_id(ui: &Ui, row: &PartitionRow, flag: &SceneFlag) -> Id {
+    ui.scope_id()
+        .with((row.id, &flag.name, std::mem::discriminant(&flag.kind)))
+}
+
+/// A flag that the user moves follows at once.
+fn glide_of(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    flag: &SceneFlag,
+    moving: Option<FlagMove>,
+) -> Glide<f64> {
+    let (id, motion) = (flag_id(ui, row, flag), &mut pass.state.motion);
+    let moving = moving.filter(|_| flag.kind == SceneFlagKind::Committed { can_move: true });
+    if moving.is_some() {
+        motion.forget(id);
+    }
+
+    // After a drop, it stays for a moment, or it would glide back before its seek is committed.
+    let dropped = pass
+        .state
+        .dropped_flag
+        .filter(|(dropped, _, until)| *dropped == id && motion.now < *until);
+    if dropped.is_some() {
+        motion.demand_frame(FrameDemand::Slow);
+    }
+    let offset = moving
+        .map(|moving| moving.target)
+        .or(dropped.map(|(_, offset, _)| offset));
+
+    // A commit may be reported one snapshot before its record.
+    let end = row.log.as_ref().map_or(0, |log| log.end);
+    motion.glide_offset(id, offset.unwrap_or(flag.offset).0.min(end))
+}
+
 fn label_rect(left: f32, top: f32, width: f32) -> Rect {
     Rect::from_min_size(
         pos2(left, top),
@@ -80,10 +121,10 @@ fn detail_of(flag: &SceneFlag, offset: Offset) -> String {
         .unwrap_or_else(|| format::signed(offset.0))
 }
 
-/// Puts a label right of its pole if it fits there, and otherwise left of it.
+/// Puts a label right of its pole. Near the end of the row the pole moves along the label, which would jump if it changed sides.
 fn place_on_line<'a>(
     ui: &Ui,
-    flag: &'a SceneFlag,
+    (flag, glide): (&'a SceneFlag, &Glide<f64>),
     line: usize,
     strip: &StripGeometry,
     moving: Option<FlagMove>,
@@ -102,18 +143,22 @@ fn place_on_line<'a>(
             "",
         ),
     };
-    let x = strip.pole_x(offset);
+    let x = strip.gliding_x(glide);
+    let is_highlighted = glide.is_highlighted() && style == FlagStyle::Chosen;
+    let style = if is_highlighted {
+        FlagStyle::Moving
+    } else {
+        style
+    };
 
     let label = strip.flags_top.map(|top| {
         let name_room = measure::FLAG_NAME.min(strip.cards.width() / 2.0);
         let name = format!("{prefix}{}", flag.name);
         let label = FlagLabel::new(ui, &name, &detail_of(flag, offset), style, name_room);
         let width = label.width();
-        let left = if x + width <= strip.cards.right() {
-            x
-        } else {
-            (x - width).max(strip.cards.left())
-        };
+        let left = x
+            .min((strip.cards.right() - width).max(x - width))
+            .max(x.min(strip.cards.left()));
         (
             label,
             label_rect(left, top + line as f32 * measure::FLAG_LINE, width),
@@ -131,15 +176,15 @@ fn place_on_line<'a>(
 /// Puts a label beside its pole, or beside a label of the same offset. Anywhere else, it would name another offset.
 fn place_in_free_room<'a>(
     ui: &Ui,
-    flag: &'a SceneFlag,
+    (flag, glide): (&'a SceneFlag, &Glide<f64>),
     strip: &StripGeometry,
     others: &[PlacedFlag<'_>],
 ) -> PlacedFlag<'a> {
-    let mut placed = place_on_line(ui, flag, 0, strip, None);
+    let mut placed = place_on_line(ui, (flag, glide), 0, strip, None);
     let Some((mut label, rect)) = placed.label.take() else {
         return placed;
     };
-    let is_before_row = |offset: Offset| offset.0 < strip.slots.first;
+    let is_before_row = |offset: Offset| offset.0 < strip.target().first;
     if is_before_row(flag.offset) {
         let name = format!("← {}", flag.name);
         label = FlagLabel::new(
@@ -185,7 +230,7 @@ impl PlacedFlag<'_> {
 
         // Only a committed offset has a pole through the cards. A position's line hangs from the fetched bar.
         let top = if is_position { cards.max } else { cards.min };
-        if self.offset.0 >= strip.slots.first || !matches!(self.style, FlagStyle::Minor(_)) {
+        if self.offset.0 >= strip.target().first || !matches!(self.style, FlagStyle::Minor(_)) {
             marks::paint_flag_pole(ui, self.x, Rangef::new(top, label.bottom()), self.style);
         }
         label
@@ -208,9 +253,7 @@ impl PlacedFlag<'_> {
             }
             SceneFlagKind::Minor(_) => (Sense::CLICK, Role::Button),
         };
-        let id = ui
-            .scope_id()
-            .with((row.id, &flag.name, std::mem::discriminant(&flag.kind)));
+        let id = flag_id(ui, row, flag);
         let response = ui.interact(handle, id, sense);
         if let SceneFlagKind::Position(_) = flag.kind {
             let name = format!("{} {}", flag.name, detail_of(flag, flag.offset));
@@ -234,9 +277,15 @@ impl PlacedFlag<'_> {
         };
         match track.follow(ui, &response, moving) {
             FlagInput::Idle => {}
-            FlagInput::Dropped(offset) => pass.output.seek = Some((partition, offset)),
+            FlagInput::Dropped(offset) => {
+                pass.output.seek = Some((partition, offset));
+                if pass.state.motion.mode == MotionMode::Full {
+                    pass.state.dropped_flag =
+                        Some((id, offset, pass.state.motion.now + WAIT_AFTER_DROP_S));
+                }
+            }
             FlagInput::Moving(state) => {
-                let slots = state.grip.map(|_| strip.slots.clone());
+                let slots = state.grip.map(|_| strip.target().clone());
                 pass.state.moving_flag = Some(MovingFlag {
                     row: row.id,
                     state,

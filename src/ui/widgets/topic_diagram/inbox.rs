@@ -1,14 +1,17 @@
 //! The small cards that a consumer collects, in lines from left to right. The oldest give way.
 
-use egui::{Align2, FontId, Id, Rect, Ui, Vec2, vec2};
+use egui::{Align2, FontId, Id, Rect, Ui, UiBuilder, Vec2, pos2, vec2};
 
 use super::DiagramPass;
-use super::scene::{InboxCard, SceneItem};
+use super::motion::{MotionMode, SLIDE};
+use super::scene::{InboxCard, SceneClientId, SceneItem};
 use crate::input::focus_group::FocusGroup;
 use crate::panels::draw_text;
 use crate::record_card::paint_outline;
 use crate::theme::{self, ColorTheme, overview as measure, size, space};
 
+/// The most cards that fade at once when newer ones take their places.
+const MAX_LEAVING: usize = 3;
 const GAP: f32 = space::XS;
 pub const LEAST_HEIGHT: f32 = measure::INBOX_CARDS[3][1] + GAP;
 /// One line of cards that show a key and a value, with their marks.
@@ -68,50 +71,97 @@ impl InboxGrid {
     }
 }
 
-pub fn draw(ui: &Ui, pass: &mut DiagramPass<'_>, id: Id, received: &[InboxCard], area: Rect) {
-    let theme = ColorTheme::of(ui);
+pub fn draw(
+    ui: &mut Ui,
+    pass: &mut DiagramPass<'_>,
+    consumer: &SceneClientId,
+    received: &[InboxCard],
+    area: Rect,
+) {
     let grid = InboxGrid::fitting(area, pass.scene.style.inbox_slots);
-    let newest = &received[received.len().saturating_sub(grid.capacity())..];
+    if grid.capacity() == 0 {
+        return;
+    }
+    let first = received.len().saturating_sub(grid.capacity());
 
     let tab_stop = FocusGroup::begin(ui);
-    for (index, received) in newest.iter().enumerate() {
-        let rect = grid.place(index);
-        let item = SceneItem::Record(received.partition, received.offset);
-        let is_selected = pass.scene.selected.as_ref() == Some(&item);
-        let name = || match &received.mark {
-            Some(mark) => format!("{} ({})", received.name, mark.longest()),
-            None => received.name.clone(),
-        };
-        let response = received.card.show(
-            ui,
-            id.with(("inbox", received.number)),
-            rect,
-            is_selected,
-            name,
-        );
-        if response.on_hover_ui(|ui| _ = ui.label(name())).clicked() {
-            pass.output.clicked = Some(item);
+    for (index, received) in received
+        .iter()
+        .enumerate()
+        .skip(first.saturating_sub(MAX_LEAVING))
+    {
+        let id = ui.scope_id().with((consumer, "inbox", received.number));
+        let motion = &mut pass.state.motion;
+        let is_moving = motion.mode == MotionMode::Full;
+        if motion.is_rushed || !is_moving {
+            motion.forget(id);
         }
 
-        let Some(mark) = &received.mark else {
-            continue;
-        };
-        let ink = mark.tone.color(theme);
-        if grid.has_mark_line {
-            let font = FontId::new(measure::INBOX_MARK_FONT, theme::small().family);
-            let text =
-                crate::first_that_fits(ui, &mark.wordings, font.clone(), ink, grid.pitch().x);
-            draw_text(
-                ui,
-                rect.center_bottom(),
-                Align2::CENTER_TOP,
-                text.text(),
-                (font, ink),
-                grid.pitch().x,
-            );
-        } else {
-            paint_outline(ui, rect, ink);
+        // A card that has left has a negative place, and fades in the first one.
+        let glide = motion.glide(id, index as f64 - first as f64, SLIDE);
+        let corner = |place: &f64| grid.place((*place as usize).min(grid.capacity() - 1)).min;
+        let corner = pos2(
+            glide.blend(|place| corner(place).x),
+            glide.blend(|place| corner(place).y),
+        );
+        let rect = Rect::from_min_size(corner.round(), grid.card);
+
+        if is_moving
+            && pass
+                .state
+                .journeys
+                .fetch_of(consumer, received.number)
+                .is_some()
+        {
+            pass.inbox_cards
+                .insert((consumer.clone(), received.number), rect);
+        } else if index >= first {
+            draw_card(ui, pass, id, received, rect, &grid);
+        } else if let opacity @ 0.01.. = glide.blend(|place| f32::from(*place >= 0.0)) {
+            let mut fading = ui.new_child(UiBuilder::new().max_rect(rect));
+            fading.multiply_opacity(opacity);
+            received.card.paint(&fading, rect);
         }
     }
     tab_stop.end(ui);
+}
+
+fn draw_card(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    id: Id,
+    received: &InboxCard,
+    rect: Rect,
+    grid: &InboxGrid,
+) {
+    let item = SceneItem::Record(received.partition, received.offset);
+    let is_selected = pass.scene.selected.as_ref() == Some(&item);
+    let name = || match &received.mark {
+        Some(mark) => format!("{} ({})", received.name, mark.longest()),
+        None => received.name.clone(),
+    };
+    let response = received.card.show(ui, id, rect, is_selected, name);
+    if response.on_hover_ui(|ui| _ = ui.label(name())).clicked() {
+        pass.output.clicked = Some(item);
+    }
+
+    let Some(mark) = &received.mark else {
+        return;
+    };
+    let ink = mark.tone.color(ColorTheme::of(ui));
+    if !grid.has_mark_line {
+        return paint_outline(ui, rect, ink);
+    }
+
+    let font = FontId::new(measure::INBOX_MARK_FONT, theme::small().family);
+    let width = grid.pitch().x;
+    let text = crate::first_that_fits(ui, &mark.wordings, font.clone(), ink, width);
+    draw_text(
+        ui,
+        rect.center_bottom(),
+        Align2::CENTER_TOP,
+        text.text(),
+        (font, ink),
+        width,
+    );
 }

@@ -3,11 +3,21 @@
 //! The layout depends only on the space, the scene's style and the number of rows and clients, so a fault moves nothing.
 //! Only what is in view is drawn. The diagram knows no snapshot: its [`DiagramHost`] adds the controls, and acts on the
 //! [`DiagramOutput`].
+//!
+//! It moves from one scene to the next by their ids: `journeys` lets records fly, and `motion` lets everything else glide.
+//! Both take their time from egui's input, so a test can ask what is drawn at any moment.
 
+mod cards;
 mod clients;
+mod easing;
 mod flags;
+mod flights;
 mod geometry;
+mod in_flight;
 mod inbox;
+mod journeys;
+mod motion;
+mod replica_lines;
 mod rows;
 pub mod scene;
 mod slots;
@@ -22,6 +32,10 @@ use egui::{Color32, Id, Rect, Response, Role, Sense, Ui, WidgetInfo};
 use klar_base::ids::{Offset, PartitionIndex};
 
 use self::flags::MovingFlag;
+use self::geometry::StripGeometry;
+use self::journeys::RecordJourneys;
+use self::motion::DiagramMotion;
+pub use self::motion::{FrameDemand, MotionMode, motion_mode, set_motion_mode, take_frame_demand};
 use self::scene::{ClientCard, SceneClientId, SceneItem, SceneTone, TopicScene};
 pub use self::strip::MAX_SLOTS;
 use crate::panels::{PanelEdge, draw_panel};
@@ -89,6 +103,11 @@ pub struct DiagramState {
     moving_flag: Option<MovingFlag>,
     visible_rows: Option<Range<usize>>,
     row_to_reveal: Option<usize>,
+    /// The flag that was dropped last, where, and until when it waits there.
+    dropped_flag: Option<(Id, Offset, f64)>,
+    unfolded: Option<PartitionIndex>,
+    motion: DiagramMotion,
+    journeys: RecordJourneys,
 }
 
 impl DiagramState {
@@ -101,6 +120,20 @@ impl DiagramState {
         let visible = self.visible_rows.clone().unwrap_or(0..FIRST_ROWS);
         let end = (visible.end + SPARE_ROWS).min(count);
         visible.start.saturating_sub(SPARE_ROWS).min(end)..end
+    }
+
+    pub fn cancel_flag_move(&mut self) {
+        self.moving_flag = None;
+    }
+
+    pub fn unfolded(&self) -> Option<PartitionIndex> {
+        self.unfolded
+    }
+
+    /// Shows a line for each replica of this partition, and folds any other.
+    pub fn unfold(&mut self, partition: Option<PartitionIndex>) {
+        self.unfolded = partition;
+        self.row_to_reveal = partition.and_then(|partition| usize::try_from(partition.0).ok());
     }
 
     /// Scrolls to a row when the diagram is next drawn.
@@ -116,6 +149,8 @@ pub struct DiagramOutput {
     pub seek: Option<(PartitionIndex, Offset)>,
     /// The partitions in view, each with the first offset that its row shows.
     pub visible: Vec<(PartitionIndex, Offset)>,
+    /// By how much the lag that is drawn differs from the scene's, because of the records in flight.
+    pub lag_shift: i64,
 }
 
 /// The drawing of one frame.
@@ -126,6 +161,9 @@ struct DiagramPass<'a> {
     /// The rows and cards whose middle is in view, where wires can end.
     rows: BTreeMap<PartitionIndex, Rect>,
     clients: BTreeMap<SceneClientId, Rect>,
+    /// Where flights begin and end.
+    strips: BTreeMap<PartitionIndex, StripGeometry>,
+    inbox_cards: BTreeMap<(SceneClientId, u64), Rect>,
 }
 
 pub fn draw(
@@ -135,10 +173,22 @@ pub fn draw(
     state: &mut DiagramState,
     host: &mut dyn DiagramHost,
 ) -> DiagramOutput {
+    if !state.motion.begin_frame(ui.ctx(), columns.partitions) {
+        state.journeys = RecordJourneys::default();
+    }
+    let DiagramMotion { now, mode, .. } = state.motion;
+    let drawn = state.journeys.advance(scene, now, mode, state.unfolded);
+    state.motion.is_rushed = state.journeys.is_rushed;
+
     let mut pass = DiagramPass {
-        scene,
+        scene: &drawn,
+        output: DiagramOutput {
+            lag_shift: state.journeys.lag_shift,
+            ..DiagramOutput::default()
+        },
         state,
-        output: DiagramOutput::default(),
+        strips: BTreeMap::new(),
+        inbox_cards: BTreeMap::new(),
         rows: BTreeMap::new(),
         clients: BTreeMap::new(),
     };
@@ -160,18 +210,31 @@ pub fn draw(
     pass.clients
         .extend(form.iter().map(|(card, rect)| (card.id.clone(), *rect)));
     let producers = form.iter().map(|(card, _)| card).chain(&scene.producers);
+    let anchors = wires::anchors(&mut pass);
     wires::draw(
         ui,
-        &pass,
+        &mut pass,
+        &anchors,
         DiagramColumn::Producers,
         &Vec::from_iter(producers),
     );
     wires::draw(
         ui,
-        &pass,
+        &mut pass,
+        &anchors,
         DiagramColumn::Consumers,
         &Vec::from_iter(&scene.consumers),
     );
+
+    if !pass.state.journeys.flights.is_empty() {
+        if mode == MotionMode::Full {
+            flights::paint(ui, &pass, scene, columns.partitions);
+            pass.state.motion.demand_frame(FrameDemand::Flying);
+        } else {
+            pass.state.motion.demand_frame(FrameDemand::Slow);
+        }
+    }
+    pass.state.motion.end_frame(ui.ctx());
     pass.output
 }
 

@@ -1,15 +1,15 @@
 //! The partitions' rows: each with its replicas, what is notable about it and the group's lag, around its records.
 
-use egui::{Align, Id, Layout, Rect, Role, Sense, Ui, Vec2, WidgetInfo, vec2};
+use egui::{Align, CursorIcon, Id, Layout, Rect, Role, Sense, Ui, Vec2, WidgetInfo, vec2};
 use klar_query::replicas::ReplicaDisplayRole;
 
-use super::DiagramPass;
+use super::motion::Glide;
 use super::scene::{PartitionRow, RowId, SceneItem, SceneText};
 use super::stack::{self, StackLayout};
-use super::strip::{self, CardWidths};
+use super::strip::{self, CardWidths, StripPlace};
+use super::{DiagramPass, replica_lines};
 use crate::card_controls::{control_line, fitted_label};
 use crate::input::focus_group::FocusGroup;
-use crate::marks;
 use crate::panels::take_top;
 use crate::theme::{self, ColorTheme, overview as measure, size, space};
 
@@ -19,7 +19,7 @@ const MAX_REPLICAS_IN_LOW_ROW: usize = 5;
 pub fn draw(ui: &mut Ui, pass: &mut DiagramPass<'_>, column: Rect) {
     let scene = pass.scene;
     let count = scene.rows_before + scene.rows.len() + scene.rows_after;
-    let layout = StackLayout::new(column.height(), count, scene.style.row_pitch);
+    let layout = lay_out(pass, column.height(), count);
     let widths = CardWidths::of(scene);
 
     // Its row takes the move back, so it ends if that row is no longer drawn.
@@ -40,11 +40,22 @@ pub fn draw(ui: &mut Ui, pass: &mut DiagramPass<'_>, column: Rect) {
                 continue;
             };
 
-            let rect = view.place(layout.span(index));
+            let motion = &mut pass.state.motion;
+            let row_id = id.with(row.id);
+            let rect = view.place(stack::glide_span(motion, row_id, layout.span(index)));
+            let is_unfolded = pass.state.unfolded.map(RowId::Log) == Some(row.id);
+            let unfolding = motion.glide_length(row_id.with("unfolding"), f32::from(is_unfolded));
+            let leader = replica_lines::leader_glide(pass, row);
+
             let tab_stop = FocusGroup::begin(ui);
-            let records = draw_row(ui, pass, row, rect);
-            let moving = moving.take_if(|moving| moving.row == row.id);
-            strip::draw(ui, pass, row, records, widths, moving);
+            let place = StripPlace {
+                area: draw_row(ui, pass, row, rect, &leader, unfolding > 0.0),
+                widths,
+                unfolding: unfolding.clamp(0.0, 1.0),
+                leader,
+                moving: moving.take_if(|moving| moving.row == row.id),
+            };
+            strip::draw(ui, pass, row, place);
             tab_stop.end(ui);
 
             if let RowId::Log(partition) = row.id
@@ -56,8 +67,36 @@ pub fn draw(ui: &mut Ui, pass: &mut DiagramPass<'_>, column: Rect) {
     });
 }
 
+fn lay_out(pass: &DiagramPass<'_>, height: f32, count: usize) -> StackLayout {
+    let scene = pass.scene;
+    let pitch = scene.style.row_pitch;
+    let Some(partition) = pass.state.unfolded else {
+        return StackLayout::new(height, count, pitch);
+    };
+
+    // A scene with an unfolded row has a row for each partition, but may have scrolled far from that one.
+    let replicas = scene
+        .rows
+        .iter()
+        .map(|row| row.replicas.len())
+        .max()
+        .unwrap_or(1);
+    let wanted = measure::UNFOLDED_FRAME + replicas as f32 * measure::UNFOLDED_LINE;
+    match usize::try_from(partition.0) {
+        Ok(index) if index < count => StackLayout::with_tall(height, count, pitch, index, wanted),
+        _ => StackLayout::new(height, count, pitch),
+    }
+}
+
 /// Draws everything but the records, and returns the space for those.
-fn draw_row(ui: &mut Ui, pass: &mut DiagramPass<'_>, row: &PartitionRow, rect: Rect) -> Rect {
+fn draw_row(
+    ui: &mut Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    rect: Rect,
+    leader: &Glide<f64>,
+    has_lines: bool,
+) -> Rect {
     let id = ui.scope_id().with(row.id);
     let description = format!(
         "{}: {}; {}",
@@ -74,27 +113,79 @@ fn draw_row(ui: &mut Ui, pass: &mut DiagramPass<'_>, row: &PartitionRow, rect: R
         .floor();
     let mut records = rect.shrink2(vec2(space::S + size::LINE_STRONG, padding));
     let is_wide = rect.width() >= measure::MIN_WIDTH_FOR_NOTE;
-    if spare < 0.0 {
-        return draw_ends_of_low_row(ui, id, row, records, is_wide);
-    }
+    let squares = if has_lines { None } else { Some(leader) };
+    let title = if spare < 0.0 {
+        draw_ends_of_low_row(ui, id, row, &mut records, squares, is_wide)
+    } else {
+        draw_head(
+            ui,
+            id,
+            row,
+            take_top(&mut records, measure::PARTITION_HEAD),
+            squares,
+            is_wide,
+        )
+    };
 
-    let head = take_top(&mut records, measure::PARTITION_HEAD);
-    let mut head = control_line(ui, id.with("head"), head, Align::Max);
+    if can_unfold(row) {
+        let partition = row.id.partition();
+        let is_unfolded = pass.state.unfolded == Some(partition);
+        let name = if is_unfolded {
+            format!("Fold partition {partition}")
+        } else {
+            format!("Show the replicas of partition {partition}")
+        };
+        let response = ui.interact(title, id.with("unfold"), Sense::click());
+        response.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
+        crate::focus_ring(ui, &response, title);
+        if response
+            .on_hover_cursor(CursorIcon::PointingHand)
+            .on_hover_text(name)
+            .clicked()
+        {
+            pass.state
+                .unfold(if is_unfolded { None } else { Some(partition) });
+            ui.ctx().request_repaint();
+        }
+    }
+    records
+}
+
+fn can_unfold(row: &PartitionRow) -> bool {
+    row.log.is_some() && row.replicas.iter().any(|replica| replica.end.is_some())
+}
+
+/// Draws the line above the records. Returns where the title and the replicas are. `leader` is `None` if they have lines.
+fn draw_head(
+    ui: &mut Ui,
+    id: Id,
+    row: &PartitionRow,
+    line: Rect,
+    leader: Option<&Glide<f64>>,
+    is_wide: bool,
+) -> Rect {
+    let mut head = control_line(ui, id.with("head"), line, Align::Max);
     draw_text(&mut head, &row.lag, theme::heading());
-    head.with_layout(Layout::left_to_right(Align::Center), |ui| {
+    let drawn = head.with_layout(Layout::left_to_right(Align::Center), |ui| {
+        if can_unfold(row) {
+            crate::muted(ui, if leader.is_some() { "▸" } else { "▾" });
+        }
         crate::heading(ui, &row.title);
         ui.add_space(space::XS);
-        if !row.replicas.is_empty() {
+        if let Some(leader) = leader.filter(|_| !row.replicas.is_empty()) {
             if is_wide {
                 crate::small(ui, "on brokers");
             }
             let room = ui.available_width() / (measure::REPLICA + space::XS);
-            draw_replicas(ui, row, room as usize);
+            draw_replicas(ui, row, room as usize, leader);
             ui.add_space(space::XS);
         }
+
+        let title = line.with_max_x(ui.cursor().left());
         draw_text(ui, &row.note, theme::body());
+        title
     });
-    records
+    drawn.inner
 }
 
 fn draw_text(line: &mut Ui, text: &SceneText, font: egui::FontId) {
@@ -102,15 +193,18 @@ fn draw_text(line: &mut Ui, text: &SceneText, font: egui::FontId) {
     fitted_label(line, &text.wordings, font, color);
 }
 
-/// Draws the number and the replicas left of the records, and the note and the lag right of them. Returns what remains.
+/// Takes the number and the replicas off the left of the records, and the note and the lag off their right.
+/// Returns where the number and the replicas are.
 fn draw_ends_of_low_row(
     ui: &mut Ui,
     id: Id,
     row: &PartitionRow,
-    mut records: Rect,
+    records: &mut Rect,
+    leader: Option<&Glide<f64>>,
     is_wide: bool,
 ) -> Rect {
-    let mut number = control_line(ui, id.with("number"), records, Align::Min);
+    let whole = *records;
+    let mut number = control_line(ui, id.with("number"), whole, Align::Min);
     let ink = ColorTheme::of(ui).text;
     fitted_label(
         &mut number,
@@ -121,16 +215,19 @@ fn draw_ends_of_low_row(
     records.min.x = number
         .cursor()
         .left()
-        .max(records.left() + measure::PARTITION_NUMBER);
+        .max(whole.left() + measure::PARTITION_NUMBER);
 
-    let room = if is_wide { MAX_REPLICAS_IN_LOW_ROW } else { 1 };
-    let replicas = room.min(row.replicas.len());
-    draw_replicas(
-        &mut control_line(ui, id.with("replicas"), records, Align::Min),
-        row,
-        replicas,
-    );
-    records.min.x += replicas as f32 * (measure::REPLICA + space::XS) + space::XS;
+    if let Some(leader) = leader {
+        let room = if is_wide { MAX_REPLICAS_IN_LOW_ROW } else { 1 };
+        let replicas = room.min(row.replicas.len());
+        draw_replicas(
+            &mut control_line(ui, id.with("replicas"), *records, Align::Min),
+            row,
+            replicas,
+            leader,
+        );
+        records.min.x += replicas as f32 * (measure::REPLICA + space::XS) + space::XS;
+    }
 
     let mut draw_at_right = |name: &str, width: f32, text: &SceneText| {
         let rect = records.with_min_x(records.right() - width);
@@ -145,28 +242,24 @@ fn draw_ends_of_low_row(
     if is_wide {
         draw_at_right("note", measure::PARTITION_NOTE, &row.note);
     }
-    records
+    whole.with_max_x(records.left() - space::XS)
 }
 
-/// Draws a square with its broker's number for at most `room` replicas.
-fn draw_replicas(line: &mut Ui, row: &PartitionRow, room: usize) {
+/// Draws the squares of at most `room` replicas.
+fn draw_replicas(line: &mut Ui, row: &PartitionRow, room: usize, leader: &Glide<f64>) {
     let mut replicas = Vec::from_iter(&row.replicas);
     replicas.sort_by_key(|replica| replica.role != ReplicaDisplayRole::Leader);
     replicas.truncate(room.max(1));
     replicas.sort_by_key(|replica| replica.broker);
 
-    for replica in replicas {
-        let (rect, response) =
-            line.allocate_exact_size(Vec2::splat(measure::REPLICA), Sense::hover());
-        marks::paint_replica(line, rect, replica.role, &replica.broker.to_string());
-
-        let name = format!(
-            "{} on broker {}: {}",
-            row.title,
-            replica.broker,
-            replica.role.label()
-        );
-        response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &name));
-        response.on_hover_text(name);
-    }
+    let pitch = measure::REPLICA + space::XS;
+    let width = (replicas.len() as f32 * pitch - space::XS).max(0.0);
+    let (_, all) = line.allocate_space(vec2(width, measure::REPLICA));
+    let place = |index: f32| {
+        Rect::from_min_size(
+            all.min + vec2(pitch * index, 0.0),
+            Vec2::splat(measure::REPLICA),
+        )
+    };
+    replica_lines::draw_squares(line, row, &replicas, leader, place);
 }

@@ -113,6 +113,11 @@ impl SceneText {
         }
     }
 
+    pub fn of_lag(records: i64, tone: SceneTone) -> SceneText {
+        let count = klar_query::format::signed(records);
+        SceneText::optional(&[&format!("lag {count}"), &count], tone)
+    }
+
     pub fn longest(&self) -> &str {
         self.wordings.first().map_or("", String::as_str)
     }
@@ -142,6 +147,8 @@ pub struct PartitionRow {
     pub note: SceneText,
     /// It stands at the right.
     pub lag: SceneText,
+    /// The number in that text, if it is exact. The diagram then keeps the text in step with the records in flight.
+    pub lag_records: Option<i64>,
     /// In the order of their brokers.
     pub replicas: Vec<SceneReplica>,
     /// `None` if its offsets are unknown.
@@ -150,6 +157,10 @@ pub struct PartitionRow {
     pub known_end: Option<i64>,
     /// An offset of the log that has no card here gets a blank one.
     pub cards: BTreeMap<Offset, SceneCard>,
+    /// Offsets that stay in view while newer ones fold, the oldest first.
+    pub kept: Vec<i64>,
+    /// The diagram sets this while the records from here on are still in flight.
+    pub landed_end: Option<Offset>,
     /// Cards from this offset on are faded.
     pub high_watermark: Option<Offset>,
     /// What a member has fetched and not committed.
@@ -169,6 +180,9 @@ impl PartitionRow {
             edge: PanelEdge::Plain,
             note: SceneText::default(),
             lag: SceneText::default(),
+            lag_records: None,
+            kept: Vec::new(),
+            landed_end: None,
             replicas: Vec::new(),
             log,
             known_end: None,
@@ -186,6 +200,10 @@ impl PartitionRow {
 pub struct SceneReplica {
     pub broker: BrokerId,
     pub role: ReplicaDisplayRole,
+    /// Where the records end that it shares with the leader, if that is known. A row unfolds only if some replica has an end.
+    pub end: Option<Offset>,
+    /// Its records that the leader does not have.
+    pub diverged: BTreeMap<Offset, RecordCard>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -193,6 +211,8 @@ pub struct SceneCard {
     /// `None` leaves the slot empty, as for a record that was deleted.
     pub card: Option<RecordCard>,
     pub outline: Option<SceneTone>,
+    /// Who has just written it, if that is known. It flies from there.
+    pub producer: Option<SceneClientId>,
     /// It stands below the offset, if the style has room for notes.
     pub note: SceneText,
 }
@@ -242,6 +262,10 @@ pub struct SceneClientId(pub String);
 pub struct ClientCard {
     pub id: SceneClientId,
     pub name: String,
+    /// A consumer's group. Its flag waits for the records that fly to this card.
+    pub group: Option<String>,
+    /// The share of a timeout that is left, while somebody waits for one.
+    pub timeout_left: Option<f32>,
     /// A line above the card, such as the name of the group that begins with it.
     pub heading: Option<String>,
     pub edge: PanelEdge,
@@ -262,6 +286,8 @@ impl ClientCard {
         ClientCard {
             id,
             name: name.into(),
+            group: None,
+            timeout_left: None,
             heading: None,
             edge: PanelEdge::Plain,
             status: SceneText::default(),
@@ -301,7 +327,7 @@ pub struct SceneWire {
     pub tone: SceneTone,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WireEnd {
     Partition(PartitionIndex),
     /// A bar beside all rows, for a client whose partitions are unknown.

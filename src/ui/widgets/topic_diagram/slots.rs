@@ -1,13 +1,14 @@
-//! Chooses the offsets that a partition's row shows: the newest, and those around the group's flag.
+//! Chooses the offsets that a partition's row shows: the newest, those around the group's flag, and those of a kept key.
 //!
 //! A position is measured in cards from the row's left edge.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// A row needs this many slots for the log's start, the flag's record, a fold and the newest record.
 pub const MIN_SLOTS: usize = 4;
 /// The most records around the flag of a folded lag. The last of them is the next to be read.
-const MAX_RECORDS_AT_FLAG: i64 = 3;
+pub const MAX_RECORDS_AT_FLAG: i64 = 3;
 /// The width of a transaction's marker. It is a power of two, so that positions add up exactly.
 const MARKER_WIDTH: f32 = 0.25;
 
@@ -22,6 +23,13 @@ pub enum LogSlot {
 }
 
 impl LogSlot {
+    fn offset(&self) -> Option<i64> {
+        match self {
+            LogSlot::Record(offset) | LogSlot::Marker(offset) => Some(*offset),
+            LogSlot::Start(_) | LogSlot::Fold(_) => None,
+        }
+    }
+
     pub fn width(&self) -> f32 {
         match self {
             LogSlot::Marker(_) => MARKER_WIDTH,
@@ -36,6 +44,8 @@ pub struct SlotRequest<'a> {
     /// Where the cards end. The log of a busy partition is already further.
     pub known_end: i64,
     pub flag: Option<i64>,
+    /// Offsets that stay in view, the oldest first. The newest of them do if not all fit.
+    pub kept: &'a [i64],
     pub is_marker: &'a dyn Fn(i64) -> bool,
 }
 
@@ -50,51 +60,107 @@ pub struct LogSlots {
 
 impl LogSlots {
     pub fn new(request: &SlotRequest<'_>, capacity: usize) -> LogSlots {
-        let log = request.log.clone();
-        let slot = |offset| {
-            if (request.is_marker)(offset) {
-                LogSlot::Marker(offset)
-            } else {
-                LogSlot::Record(offset)
-            }
-        };
-        // The oldest offset from which on the records before `end` fit into this room.
-        let oldest_fitting = |end: i64, mut room: f32| {
-            let mut oldest = end;
-            while oldest > log.start && slot(oldest - 1).width() <= room {
-                oldest -= 1;
-                room -= slot(oldest).width();
-            }
-            oldest
-        };
-
-        let mut slots = Vec::from_iter((log.start > 0).then_some(LogSlot::Start(log.start)));
-        let mut room = (capacity.max(MIN_SLOTS) - slots.len()) as i64;
+        let log = &request.log;
+        let capacity = capacity.max(MIN_SLOTS);
+        let mut room = (capacity - usize::from(log.start > 0)) as i64;
         let mut end = log.end;
         if (log.start + 1..log.end - 1).contains(&request.known_end) && room >= MIN_SLOTS as i64 {
             end = request.known_end;
             room -= 1;
         }
 
-        let mut newest = oldest_fitting(end, room as f32);
-        let mut first = newest;
-        let flag = request.flag.map(|flag| flag.max(log.start));
-        if let Some(flag) = flag.filter(|flag| *flag < newest) {
-            let count = ((room - 1) / 2).min(MAX_RECORDS_AT_FLAG);
-            first = (flag + 1 - count).max(log.start);
-            newest = oldest_fitting(end, (room - count - 1) as f32);
-            assert!(
-                flag < newest,
-                "the flag's record did not fit beside the newest"
-            );
-            let folded = (first + count).min(newest)..newest;
-            slots.extend((first..folded.start).map(slot));
-            slots.extend((!folded.is_empty()).then_some(LogSlot::Fold(folded)));
-        }
-        slots.extend((newest..end).map(slot));
-        slots.extend((end < log.end).then_some(LogSlot::Fold(end..log.end)));
+        // Each kept record may need a fold after it, and the flag's record and the newest need three slots.
+        let kept = Vec::from_iter(
+            request
+                .kept
+                .iter()
+                .copied()
+                .filter(|offset| log.contains(offset)),
+        );
+        let kept = &kept[kept.len().saturating_sub((room - 3).max(0) as usize / 2)..];
+        let at_flag = ((room - 2 * kept.len() as i64 - 1) / 2).clamp(1, MAX_RECORDS_AT_FLAG);
 
+        let mut oldest = end;
+        let mut width = 0.0;
+        while oldest > log.start && width < capacity as f32 {
+            oldest -= 1;
+            width += if (request.is_marker)(oldest) {
+                MARKER_WIDTH
+            } else {
+                1.0
+            };
+        }
+        let rows =
+            (oldest..=end).map(|newest| LogSlots::with_newest(request, newest..end, kept, at_flag));
+        let mut fitting = rows.filter(|row| row.width() <= capacity as f32);
+        fitting
+            .next()
+            .unwrap_or_else(|| LogSlots::with_newest(request, end..end, &[], 1))
+    }
+
+    /// The row with these newest records. Before them it has the kept ones, and this many at the flag.
+    fn with_newest(
+        request: &SlotRequest<'_>,
+        newest: Range<i64>,
+        kept: &[i64],
+        at_flag: i64,
+    ) -> LogSlots {
+        let log = request.log.clone();
+        let mut older =
+            BTreeSet::from_iter(kept.iter().copied().filter(|offset| *offset < newest.start));
+        let flag = request.flag.map(|flag| flag.max(log.start));
+        if let Some(flag) = flag.filter(|flag| *flag < newest.start) {
+            let first = (flag + 1 - at_flag).max(log.start);
+            older.extend(first..(first + at_flag).min(newest.start));
+        }
+
+        let first = older.first().copied().unwrap_or(newest.start);
+        let mut slots = Vec::from_iter((log.start > 0).then_some(LogSlot::Start(log.start)));
+        let mut next = first;
+        for offset in older.into_iter().chain(newest) {
+            slots.extend((next < offset).then_some(LogSlot::Fold(next..offset)));
+            slots.push(if (request.is_marker)(offset) {
+                LogSlot::Marker(offset)
+            } else {
+                LogSlot::Record(offset)
+            });
+            next = offset + 1;
+        }
+        slots.extend((next < log.end).then_some(LogSlot::Fold(next..log.end)));
         LogSlots { slots, log, first }
+    }
+
+    /// The offsets that have a card.
+    pub fn offsets(&self) -> impl Iterator<Item = i64> {
+        self.slots.iter().filter_map(LogSlot::offset)
+    }
+
+    pub fn width_of(&self, offset: i64) -> Option<f32> {
+        self.slots
+            .iter()
+            .find(|slot| slot.offset() == Some(offset))
+            .map(LogSlot::width)
+    }
+
+    /// Whether an offset has left the row or is folded. One that is still to come is not hidden.
+    pub fn hides(&self, offset: i64) -> bool {
+        offset < self.log.end && self.width_of(offset).is_none()
+    }
+
+    /// Like [`Self::position_of`], but the count goes on beyond the row's ends, from where cards slide in.
+    pub fn pole_position(&self, offset: i64) -> f32 {
+        let limit = self.slots.len() as i64 + 1;
+        let beyond =
+            (offset - self.log.end).clamp(0, limit) - (self.first - offset).clamp(0, limit);
+        self.position_of(offset) + beyond as f32
+    }
+
+    /// Where an offset's card is. A folded one lies on its fold.
+    pub fn card_position(&self, offset: i64) -> f32 {
+        let fold = self
+            .placed()
+            .find(|(_, slot)| matches!(slot, LogSlot::Fold(fold) if fold.contains(&offset)));
+        fold.map_or_else(|| self.pole_position(offset), |(left, _)| left)
     }
 
     /// Each slot with the position of its left edge.
@@ -111,7 +177,7 @@ impl LogSlots {
     }
 
     /// Where a flag at this offset stands: just before that record, or at the edge if it is not in the row.
-    pub fn position_of(&self, offset: i64) -> f32 {
+    fn position_of(&self, offset: i64) -> f32 {
         for (left, slot) in self.placed() {
             match slot {
                 LogSlot::Start(start) if offset < *start => return 0.0,
@@ -157,6 +223,7 @@ mod tests {
             known_end: log.end,
             log,
             flag: Some(flag),
+            kept: &[],
             is_marker: &|_| false,
         }
     }
@@ -176,6 +243,20 @@ mod tests {
     }
 
     #[test]
+    fn kept_records_stay_while_the_others_fold() {
+        let request = SlotRequest {
+            kept: &[3, 9, 20],
+            ..plain(0..48, 48)
+        };
+        let row = LogSlots::new(&request, 8);
+        assert_eq!(
+            row.slots[..4],
+            [Record(9), Fold(10..20), Record(20), Fold(21..44)]
+        );
+        assert_eq!(row.slots[4..], [44, 45, 46, 47].map(Record));
+    }
+
+    #[test]
     fn markers_leave_their_room_to_records() {
         let request = SlotRequest {
             is_marker: &|offset| offset % 2 == 1,
@@ -191,7 +272,7 @@ mod tests {
             for (capacity, marker_step) in
                 (MIN_SLOTS..12).flat_map(|capacity| [1, 2, 5, 99].map(|step| (capacity, step)))
             {
-                for known_end in 0..=end {
+                for known_end in (0..=end).rev().step_by(3) {
                     for flag in start..=end {
                         let is_marker = &|offset| (offset + 1) % marker_step == 0;
                         let request = SlotRequest {

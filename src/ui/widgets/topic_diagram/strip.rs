@@ -1,21 +1,24 @@
-//! A row's records with their offsets, and the marks on them.
+//! Lays out a row's records, chooses the offsets that it shows, and draws the marks on them.
 
-use egui::{Align2, Rangef, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
+use std::ops::Range;
+
+use egui::{Align2, Id, Rangef, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2};
 use klar_base::ids::Offset;
 use klar_query::format;
-use klar_query::key_colours::KeyShade;
 
-use super::DiagramPass;
 use super::flags::{self, MovingFlag};
 use super::geometry::StripGeometry;
-use super::scene::{
-    PartitionRow, RowId, SceneBracket, SceneCard, SceneFlagKind, SceneItem, SceneStyle, TopicScene,
-};
-use super::slots::{LogSlot, LogSlots, MIN_SLOTS, SlotRequest};
+use super::motion::{FrameDemand, Glide, MotionMode};
+use super::scene::{PartitionRow, RowId, SceneBracket, SceneFlagKind, SceneStyle, TopicScene};
+use super::slots::{LogSlots, MAX_RECORDS_AT_FLAG, MIN_SLOTS, SlotRequest};
+use super::{DiagramPass, cards, replica_lines};
 use crate::marks;
 use crate::panels::draw_text;
-use crate::record_card::{CardStyle, RecordCard, paint_outline};
+use crate::record_card::RecordCard;
 use crate::theme::{self, ColorTheme, cluster, overview as measure, size, space};
+
+/// A row holds still for this many seconds after the pointer has moved over it. A pointer that is left there stops no demo.
+const HOLD_UNDER_POINTER_S: f32 = 3.0;
 
 /// The most cards in a row. A scene needs the cards of this many offsets before a log's end.
 pub const MAX_SLOTS: usize = 32;
@@ -32,7 +35,7 @@ impl CardWidths {
         let cards = scene.rows.iter().flat_map(|row| row.cards.values());
         let records = cards
             .filter_map(|slot| slot.card.as_ref())
-            .filter(|card| !is_marker(card));
+            .filter(|card| !card.is_marker());
         let key_chars = records.map(|card| card.key.chars().count()).max();
 
         let ends = scene
@@ -47,20 +50,40 @@ impl CardWidths {
     }
 }
 
-fn is_marker(card: &RecordCard) -> bool {
-    matches!(card.style, CardStyle::Marker(_))
+/// What the drawing of a row passes on to that of its records.
+pub struct StripPlace {
+    pub area: Rect,
+    pub widths: CardWidths,
+    /// From 0 for a folded row to 1 for an unfolded one.
+    pub unfolding: f32,
+    pub leader: Glide<f64>,
+    pub moving: Option<MovingFlag>,
 }
 
-pub fn draw(
-    ui: &Ui,
-    pass: &mut DiagramPass<'_>,
-    row: &PartitionRow,
-    area: Rect,
-    widths: CardWidths,
-    moving: Option<MovingFlag>,
-) {
+pub fn draw(ui: &mut Ui, pass: &mut DiagramPass<'_>, row: &PartitionRow, place: StripPlace) {
+    let StripPlace {
+        area,
+        unfolding,
+        moving,
+        ..
+    } = &place;
     let partition = row.id.partition();
-    let Some(log) = row.log.clone().filter(|log| log.end > 0 || row.shows_next) else {
+    let mut strip = lay_out(&pass.scene.style, row, &place);
+    let log = row.log.clone().unwrap_or_default();
+
+    let gripped = moving.as_ref().and_then(|moving| moving.slots.clone());
+    let slots = gripped.or_else(|| held_slots(ui, pass, row, &strip));
+    let slots = slots.unwrap_or_else(|| choose_slots(row, log.clone(), &place, strip.capacity));
+    let flag = oldest_flag(row).map_or(0, |flag| flag.0 - MAX_RECORDS_AT_FLAG);
+    pass.output
+        .visible
+        .push((partition, Offset(slots.first.max(flag.min(log.end)))));
+    strip.slots = pass.state.motion.slide(row.id, slots);
+
+    if *unfolding > 0.0 {
+        let names = area.with_max_x(strip.cards.left() - space::S);
+        replica_lines::draw_names(ui, row, &place.leader, &strip, names);
+    } else if log.end <= 0 && !row.shows_next {
         let text = if row.log.is_some() {
             "No records yet"
         } else {
@@ -75,39 +98,10 @@ pub fn draw(
             style,
             area.width(),
         );
-        pass.output.visible.push((partition, Offset(0)));
-        return;
-    };
-
-    let mut strip = lay_out(&pass.scene.style, area, widths);
-    strip.slots = match moving.as_ref().and_then(|moving| moving.slots.clone()) {
-        Some(gripped) => gripped,
-        None => choose_slots(row, log.clone(), moving.as_ref(), strip.capacity),
-    };
-    pass.output
-        .visible
-        .push((partition, Offset(strip.slots.first)));
-
-    for (position, slot) in strip.slots.placed() {
-        let rect = strip.slot_rect(position, slot.width());
-        match slot {
-            LogSlot::Start(start) => {
-                // A bare number would read as a record's offset.
-                let start = format::signed(*start);
-                let shorter = [format!("from {start}"), "start".to_owned()];
-                draw_slot_text(ui, rect, ["starts at", &start], &shorter);
-            }
-            LogSlot::Fold(fold) => {
-                let count = format::signed(fold.end - fold.start);
-                draw_slot_text(ui, rect, [&count, "more"], std::slice::from_ref(&count));
-            }
-            LogSlot::Record(offset) | LogSlot::Marker(offset) => {
-                draw_card(ui, pass, row, Offset(*offset), rect, &strip)
-            }
-        }
     }
+    cards::draw(ui, pass, row, &strip, *unfolding);
     if row.shows_next {
-        let next = strip.slot_rect(strip.slots.width(), 1.0);
+        let next = strip.card_rect(Offset(log.end), 0.0);
         marks::paint_missing_slot(ui, next, false);
         let style = (theme::small(), ColorTheme::of(ui).muted);
         draw_text(
@@ -123,14 +117,27 @@ pub fn draw(
     for bracket in row.brackets.iter().filter(|_| strip.has_bracket_line) {
         draw_bracket(ui, bracket, &strip);
     }
-    draw_marks(ui, row, log.end, &strip);
-    flags::draw(ui, pass, row, &strip, moving);
+    if log.end > 0 || *unfolding > 0.0 {
+        draw_fetched_bar(ui, pass, row, &strip);
+        flags::draw(ui, pass, row, &strip, moving.clone());
+        draw_high_watermark(ui, pass, row, &strip, *unfolding);
+    }
+    if row.id == RowId::Log(partition) {
+        pass.strips.insert(partition, strip);
+    }
 }
 
 /// Gives the lines around the cards their room, in the order of their importance, and the cards the rest.
-fn lay_out(style: &SceneStyle, area: Rect, widths: CardWidths) -> StripGeometry {
+fn lay_out(style: &SceneStyle, row: &PartitionRow, place: &StripPlace) -> StripGeometry {
+    let (mut area, unfolding) = (place.area, place.unfolding);
+    let has_names = area.width() >= measure::MIN_WIDTH_FOR_NOTE;
+    area.min.x += unfolding
+        * (measure::LARGE_REPLICA + 2.0 * space::S + f32::from(has_names) * measure::REPLICA_NAME);
+    area.min.y += unfolding * measure::WATERMARK_LINE;
+    let lines = 1.0 + unfolding * (row.replicas.len().max(1) - 1) as f32;
+
     let [lowest, _] = measure::RECORD_HEIGHT;
-    let mut spare = area.height() - lowest;
+    let mut spare = area.height() - lowest * lines;
     let mut reserve = |height: f32| {
         spare -= height;
         if spare >= 0.0 { height } else { 0.0 }
@@ -140,28 +147,35 @@ fn lay_out(style: &SceneStyle, area: Rect, widths: CardWidths) -> StripGeometry 
     let brackets = reserve(f32::from(style.has_brackets) * measure::BRACKET_LINE);
     let notes = reserve(f32::from(style.has_card_notes) * measure::NOTE_LINE);
     let around = offsets + flags + brackets + notes;
-    let height = (area.height() - around).min(style.max_card_height);
+    let gaps = (lines - 1.0) * measure::LINE_GAP;
+    let card_height = ((area.height() - around - gaps) / lines)
+        .clamp(size::LINE, style.max_card_height)
+        .floor();
+    let height = card_height * lines + gaps;
     let top = (area.center().y - (height + around) / 2.0 + brackets).round();
 
     let [narrowest, widest] = measure::RECORD_WIDTH;
     let width = if offsets > 0.0 {
-        let width = widths.key.max(height * cluster::RECORD_ASPECT);
-        width.clamp(narrowest, widest).max(widths.offset)
+        let width = place.widths.key.max(card_height * cluster::RECORD_ASPECT);
+        width.clamp(narrowest, widest).max(place.widths.offset)
     } else {
         // The offset stands on the card.
-        (widths.offset + widths.key.min(narrowest)).max(narrowest)
+        (place.widths.offset + place.widths.key.min(narrowest)).max(narrowest)
     };
     let fitting = |width: f32| ((area.width() + space::XS) / (width + space::XS)) as usize;
     let wanted = style.min_slots.min(fitting(measure::NARROW_RECORD));
     let capacity = fitting(width).max(wanted).clamp(MIN_SLOTS, MAX_SLOTS);
 
     StripGeometry {
-        slots: LogSlots::default(),
+        slots: Glide::at_rest(LogSlots::default()),
         capacity,
         cards: area.with_min_y(top).with_max_y(top + height),
         pitch: ((area.width() + space::XS) / capacity as f32)
             .floor()
             .max(space::S),
+        line_pitch: unfolding * (card_height + measure::LINE_GAP),
+        card_height,
+        leader_line: replica_lines::leader_index(&place.leader, &Vec::from_iter(&row.replicas)),
         has_bracket_line: brackets > 0.0,
         has_offset_line: offsets > 0.0,
         has_note_line: notes > 0.0,
@@ -169,154 +183,160 @@ fn lay_out(style: &SceneStyle, area: Rect, widths: CardWidths) -> StripGeometry 
     }
 }
 
-fn choose_slots(
+/// The slots of the last frame, if the user is pointing at a full row.
+fn held_slots(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
     row: &PartitionRow,
-    log: std::ops::Range<i64>,
-    moving: Option<&MovingFlag>,
-    capacity: usize,
-) -> LogSlots {
+    strip: &StripGeometry,
+) -> Option<LogSlots> {
+    let has_moved =
+        ui.input(|input| input.pointer.time_since_last_movement() < HOLD_UNDER_POINTER_S);
+    let motion = &mut pass.state.motion;
+    if motion.mode == MotionMode::Still || !has_moved || !ui.rect_contains_pointer(strip.cards) {
+        return None;
+    }
+
+    let capacity = strip.capacity as f32;
+    let is_full = |slots: &&LogSlots| slots.width() + 1.0 > capacity && slots.width() <= capacity;
+    let slots = motion.last_slots(row.id).filter(is_full)?.clone();
+    motion.demand_frame(FrameDemand::Slow);
+    Some(slots)
+}
+
+fn oldest_flag(row: &PartitionRow) -> Option<Offset> {
     let chosen = row
         .flags
         .iter()
         .filter(|flag| matches!(flag.kind, SceneFlagKind::Committed { .. }));
-    let oldest_flag = chosen.map(|flag| flag.offset).min();
+    chosen.map(|flag| flag.offset).min()
+}
+
+fn choose_slots(
+    row: &PartitionRow,
+    mut log: Range<i64>,
+    place: &StripPlace,
+    capacity: usize,
+) -> LogSlots {
+    let mut known_end = row.known_end.unwrap_or(log.end);
+    // A dead leader may have records beyond the new leader's end.
+    let diverged = row
+        .replicas
+        .iter()
+        .filter_map(|replica| replica.diverged.keys().next_back());
+    if let Some(last) = diverged
+        .max()
+        .filter(|last| place.unfolding > 0.0 && last.0 >= log.end)
+    {
+        log.end = last.0 + 1;
+        known_end = log.end;
+    }
+
+    let moving = place.moving.as_ref().map(|moving| moving.state.target);
     let request = SlotRequest {
-        known_end: row.known_end.unwrap_or(log.end),
+        known_end,
         log,
-        flag: moving
-            .map(|moving| moving.state.target)
-            .or(oldest_flag)
-            .map(|offset| offset.0),
+        flag: moving.or(oldest_flag(row)).map(|offset| offset.0),
+        kept: &row.kept,
         is_marker: &|offset| {
             let card = row
                 .cards
                 .get(&Offset(offset))
                 .and_then(|slot| slot.card.as_ref());
-            card.is_some_and(is_marker)
+            card.is_some_and(RecordCard::is_marker)
         },
     };
     LogSlots::new(&request, capacity - usize::from(row.shows_next))
 }
 
-fn draw_card(
+fn name_mark(ui: &Ui, id: Id, rect: Rect, name: String) {
+    let response = ui.interact(rect, id, Sense::hover());
+    response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &name));
+    response.on_hover_text(name);
+}
+
+fn draw_fetched_bar(
     ui: &Ui,
     pass: &mut DiagramPass<'_>,
     row: &PartitionRow,
-    offset: Offset,
-    rect: Rect,
     strip: &StripGeometry,
 ) {
-    let theme = ColorTheme::of(ui);
-    let blank = SceneCard::of(RecordCard {
-        key: String::new(),
-        value: String::new(),
-        shade: KeyShade::Null,
-        style: CardStyle::Faded,
-    });
-    let slot = row.cards.get(&offset).unwrap_or(&blank);
-    let number = format::signed(offset.0);
-    let is_thin = slot.card.as_ref().is_some_and(is_marker);
-    if !is_thin {
-        draw_lines_below(ui, slot, &number, rect, strip);
-    }
-    let Some(mut card) = slot.card.clone() else {
+    // Without a bar, both ends wait at the flag, so that the next bar grows from there.
+    let at_flag = oldest_flag(row).map(|flag| flag..flag);
+    let Some(fetched) = row
+        .fetched
+        .clone()
+        .filter(|fetched| !fetched.is_empty())
+        .or(at_flag)
+    else {
         return;
     };
 
-    if row.high_watermark.is_some_and(|mark| offset >= mark) {
-        card = card.with_style(CardStyle::Faded);
+    let id = ui.scope_id().with((row.id, "fetched"));
+    let log_end = row.log.as_ref().map_or(0, |log| log.end);
+    let [left, right] = [("start", fetched.start), ("end", fetched.end)].map(|(end, offset)| {
+        strip.gliding_x(
+            &pass
+                .state
+                .motion
+                .glide_offset(id.with(end), offset.0.min(log_end)),
+        )
+    });
+    let x = Rangef::new(left, right).shrink(space::XS / 2.0);
+    let top = strip.cards.bottom() + size::LINE;
+    marks::paint_fetched_bar(ui, x, top);
+
+    if !fetched.is_empty() && x.span() > 0.0 {
+        let position = format::signed(fetched.end.0);
+        let name =
+            format!("Fetched and not committed. The member's position is at most {position}.");
+        name_mark(ui, id, Rect::from_x_y_ranges(x, top..=top + space::S), name);
     }
-    if !strip.has_offset_line {
-        card.key = crate::bidi::join_fields(&[&number, &card.key]);
+}
+
+/// A folded row has it only while some record is beyond it. An unfolded one also names it.
+fn draw_high_watermark(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    strip: &StripGeometry,
+    unfolding: f32,
+) {
+    let Some((mark, log)) = row.high_watermark.zip(row.log.as_ref()) else {
+        return;
+    };
+    let id = ui.scope_id().with((row.id, "watermark"));
+    if mark.0 >= log.end && unfolding == 0.0 {
+        return;
     }
 
-    let item = SceneItem::Record(row.id.partition(), offset);
-    let is_selected = pass.scene.selected.as_ref() == Some(&item);
-    let name = || {
-        let place = match row.id {
-            RowId::Log(partition) => format!("Partition {partition}"),
-            RowId::History(partition) => format!("Written to partition {partition}"),
-        };
-        format!("{place}, offset {offset}: {} {}", card.key, card.value)
-    };
-    let response = card.show(
+    let x = strip.gliding_x(&pass.state.motion.glide_offset(id, mark.0));
+    let y = strip.cards.y_range().expand(size::LINE);
+    marks::paint_high_watermark(ui, x, y);
+    let label = format!("high watermark {}", format::signed(mark.0));
+    let name = format!("{}: consumers read no further", format::capitalized(&label));
+    name_mark(
         ui,
-        ui.scope_id().with((row.id, offset)),
-        rect,
-        is_selected,
+        id,
+        Rect::from_x_y_ranges(x..=x, y).expand(size::LINE_STRONG),
         name,
     );
-    if response.clicked() {
-        pass.output.clicked = Some(item);
-    }
-    if is_thin {
-        response.on_hover_text(format!("{} marker at offset {number}", card.key));
-    }
-    if let Some(tone) = slot.outline {
-        paint_outline(ui, rect, tone.color(theme));
-    }
-}
 
-/// Draws a card's offset and its note.
-fn draw_lines_below(ui: &Ui, slot: &SceneCard, number: &str, card: Rect, strip: &StripGeometry) {
-    let theme = ColorTheme::of(ui);
-    let offsets_bottom = card.center_bottom() + vec2(0.0, measure::OFFSET_LINE);
-    if strip.has_offset_line {
-        let ink = slot.outline.unwrap_or_default().color(theme);
-        let galley = crate::elided(ui, number, theme::mono_small(), ink, card.width());
-        let place = Align2::CENTER_BOTTOM
-            .anchor_size(offsets_bottom + vec2(0.0, size::LINE), galley.size());
-        ui.painter().galley(place.min.round(), galley, ink);
-    }
-
-    if strip.has_note_line && !slot.note.wordings.is_empty() {
-        let (font, ink) = (theme::small(), slot.note.tone.color(theme));
-        let fitting =
-            crate::first_that_fits(ui, &slot.note.wordings, font.clone(), ink, strip.pitch);
+    if unfolding == 1.0 {
+        let width = strip.cards.width() / 2.0;
+        let (align, side) = if x > strip.cards.center().x {
+            (Align2::RIGHT_BOTTOM, -1.0)
+        } else {
+            (Align2::LEFT_BOTTOM, 1.0)
+        };
+        let style = (theme::small(), ColorTheme::of(ui).muted);
         draw_text(
             ui,
-            offsets_bottom,
-            Align2::CENTER_TOP,
-            fitting.text(),
-            (font, ink),
-            strip.pitch,
-        );
-    }
-}
-
-/// Draws the fetched bar, and the high watermark if some record is beyond it.
-fn draw_marks(ui: &Ui, row: &PartitionRow, log_end: i64, strip: &StripGeometry) {
-    let name_mark = |kind: &str, rect: Rect, name: String| {
-        let response = ui.interact(rect, ui.scope_id().with((row.id, kind)), Sense::hover());
-        response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &name));
-        response.on_hover_text(name);
-    };
-
-    if let Some(fetched) = row.fetched.as_ref().filter(|fetched| !fetched.is_empty()) {
-        let x = Rangef::new(strip.pole_x(fetched.start), strip.pole_x(fetched.end))
-            .shrink(space::XS / 2.0);
-        let top = strip.cards.bottom() + size::LINE;
-        marks::paint_fetched_bar(ui, x, top);
-        let position = format::signed(fetched.end.0);
-        let name = format!("Fetched and not committed, up to position {position}");
-        name_mark(
-            "fetched",
-            Rect::from_x_y_ranges(x, top..=top + space::S),
-            name,
-        );
-    }
-
-    if let Some(mark) = row.high_watermark.filter(|mark| mark.0 < log_end) {
-        let (x, y) = (strip.pole_x(mark), strip.cards.y_range());
-        marks::paint_high_watermark(ui, x, y);
-        let name = format!(
-            "High watermark {}: consumers read no further",
-            format::signed(mark.0)
-        );
-        name_mark(
-            "watermark",
-            Rect::from_x_y_ranges(x..=x, y).expand(size::LINE_STRONG),
-            name,
+            pos2(x + side * space::S, y.min),
+            align,
+            &label,
+            style,
+            width,
         );
     }
 }
@@ -350,30 +370,4 @@ fn draw_bracket(ui: &Ui, bracket: &SceneBracket, strip: &StripGeometry) {
         (font, ink),
         width,
     );
-}
-
-/// Draws two words in a slot, on one line or two. If neither fits, it takes the first of `shorter` that does.
-fn draw_slot_text(ui: &Ui, rect: Rect, words: [&str; 2], shorter: &[String]) {
-    let style = (theme::small(), ColorTheme::of(ui).muted);
-    let mut variants = vec![words.join(" ")];
-    variants.extend_from_slice(shorter);
-    let line = crate::first_that_fits(ui, &variants, style.0.clone(), style.1, rect.width());
-    if line.text() == variants[0] || rect.height() < 2.0 * measure::NOTE_LINE {
-        draw_text(
-            ui,
-            rect.center(),
-            Align2::CENTER_CENTER,
-            line.text(),
-            style,
-            rect.width(),
-        );
-        return;
-    }
-
-    for (word, align) in words
-        .into_iter()
-        .zip([Align2::CENTER_BOTTOM, Align2::CENTER_TOP])
-    {
-        draw_text(ui, rect.center(), align, word, style.clone(), rect.width());
-    }
 }

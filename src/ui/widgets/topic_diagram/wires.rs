@@ -1,46 +1,88 @@
 //! The wires from the producers to the rows, and from the rows to the consumers.
+//!
+//! In an unfolded row, they end at the leader's line. A consumer's wire swings over when another takes its partition.
 
-use egui::{Rect, Stroke, Ui, pos2};
+use std::collections::BTreeMap;
 
-use super::scene::{ClientCard, SceneTone, WireEnd};
+use egui::{Id, Pos2, Rect, Stroke, Ui, pos2, vec2};
+use klar_base::ids::PartitionIndex;
+
+use super::motion::SWING;
+use super::scene::{ClientCard, SceneClientId, SceneTone, WireEnd};
 use super::{DiagramColumn, DiagramPass};
 use crate::panels::{draw_arrow, draw_connector};
 use crate::theme::{ColorTheme, size, space};
 
-pub fn draw(ui: &Ui, pass: &DiagramPass<'_>, side: DiagramColumn, clients: &[&ClientCard]) {
+/// Where the wires of a row end, at its left and at its right.
+pub type WireAnchors = BTreeMap<PartitionIndex, [Pos2; 2]>;
+
+pub fn anchors(pass: &mut DiagramPass<'_>) -> WireAnchors {
+    let mut anchors = BTreeMap::new();
+    for (partition, row) in &pass.rows {
+        let mut y = row.center().y;
+        if let Some(strip) = pass
+            .strips
+            .get(partition)
+            .filter(|strip| strip.line_pitch > 0.0)
+        {
+            // Clients find a new leader only after its election, so the wire follows the square.
+            let id = Id::unique("wire to the leader").with(partition);
+            let line = pass
+                .state
+                .motion
+                .glide(id, strip.leader_line.round().into(), SWING);
+            y = line.blend(|line| strip.slot_rect(0.0, 1.0, *line as f32).center().y);
+        }
+        anchors.insert(*partition, [pos2(row.left(), y), pos2(row.right(), y)]);
+    }
+    anchors
+}
+
+pub fn draw(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    anchors: &WireAnchors,
+    side: DiagramColumn,
+    clients: &[&ClientCard],
+) {
     let Some(all_rows) = pass.rows.values().copied().reduce(Rect::union) else {
         return;
     };
-    let connect = |card: Rect, row: Rect, stroke| {
-        if side == DiagramColumn::Producers {
-            draw_connector(ui, card.right_center(), row.left_center(), stroke);
-        } else {
-            draw_connector(ui, row.right_center(), card.left_center(), stroke);
-        }
-    };
+    let theme = ColorTheme::of(ui);
+    let is_producer = side == DiagramColumn::Producers;
 
+    // In a share group, a partition has several wires.
+    let mut counts = BTreeMap::new();
     for (index, client) in clients.iter().enumerate() {
-        let Some(&card) = pass.clients.get(&client.id) else {
-            continue;
-        };
         for wire in &client.wires {
-            let stroke = stroke_of(wire.tone, ColorTheme::of(ui));
+            let count = counts.entry((&client.group, wire.to)).or_insert(0);
+            *count += 1;
+            let Some(&card) = pass.clients.get(&client.id) else {
+                continue;
+            };
+
+            let stroke = stroke_of(wire.tone, theme);
             match wire.to {
-                WireEnd::Partition(partition) => {
-                    if let Some(&row) = pass.rows.get(&partition) {
-                        connect(card, row, stroke);
+                WireEnd::Partition(partition) => match anchors.get(&partition) {
+                    Some([left, _]) if is_producer => {
+                        draw_connector(ui, card.right_center(), *left, stroke)
                     }
-                }
+                    Some([_, right]) => {
+                        let id = Id::unique("wire").with((&client.group, partition, *count));
+                        draw_to_owner(ui, pass, id, *right, (&client.id, card), stroke);
+                    }
+                    None => {}
+                },
                 WireEnd::AllPartitions => {
-                    let bars = all_rows.expand2(egui::vec2(space::XS, 0.0));
-                    let x = if side == DiagramColumn::Producers {
-                        bars.left()
+                    let bars = all_rows.expand2(vec2(space::XS, 0.0));
+                    let y = bars.y_range().clamp(card.center().y);
+                    if is_producer {
+                        ui.painter().vline(bars.left(), bars.y_range(), stroke);
+                        draw_connector(ui, card.right_center(), pos2(bars.left(), y), stroke);
                     } else {
-                        bars.right()
-                    };
-                    ui.painter().vline(x, bars.y_range(), stroke);
-                    let end = pos2(x, bars.y_range().clamp(card.center().y));
-                    connect(card, Rect::from_pos(end), stroke);
+                        ui.painter().vline(bars.right(), bars.y_range(), stroke);
+                        draw_connector(ui, pos2(bars.right(), y), card.left_center(), stroke);
+                    }
                 }
                 WireEnd::NextCard => {
                     let next = clients
@@ -53,6 +95,28 @@ pub fn draw(ui: &Ui, pass: &DiagramPass<'_>, side: DiagramColumn, clients: &[&Cl
             }
         }
     }
+}
+
+fn draw_to_owner(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    id: Id,
+    from: Pos2,
+    (owner, card): (&SceneClientId, Rect),
+    mut stroke: Stroke,
+) {
+    let swing = pass.state.motion.swing(id, owner);
+    if swing.value.is_moving() {
+        stroke = stroke_of(SceneTone::Accent, ColorTheme::of(ui));
+    }
+
+    // The wire of an owner that has left begins straight.
+    let y = swing.blend(|owner| {
+        pass.clients
+            .get(owner)
+            .map_or(from.y, |card| card.center().y)
+    });
+    draw_connector(ui, from, pos2(card.left(), y), stroke);
 }
 
 /// A wire that says nothing but where records go is thin and grey.

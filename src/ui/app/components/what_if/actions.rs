@@ -126,6 +126,11 @@ pub const ACTIONS: &[UiAction] = &[
     ),
 ];
 
+/// Whether the card of a question takes the place of a caption or a legend.
+pub fn is_card_shown(view: &ViewContext<'_>) -> bool {
+    state(view).is_active() && view.present.is_none() && !view.state.presenter.is_exporting
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,9 +141,4 @@ mod tests {
             assert_eq!(question.title(), action.name);
         }
     }
-}
-
-/// Whether the card of a question takes the place of a caption or a legend.
-pub fn is_card_shown(view: &ViewContext<'_>) -> bool {
-    state(view).is_active() && view.present.is_none() && !view.state.presenter.is_exporting
 }

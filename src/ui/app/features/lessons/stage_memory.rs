@@ -13,6 +13,7 @@ use klar_model::{
     ShareConsumerSnapshot, TopicSnapshot,
 };
 use klar_query::key_colours::KeyPalette;
+use klar_query::replicas::epoch_at;
 use klar_widgets::record_card::RecordCard;
 
 /// The most partitions that a stage draws and remembers.
@@ -78,12 +79,6 @@ pub struct StageMemory {
     pub acted_at: Option<Time>,
     pub answered_at: Option<Time>,
     step: usize,
-}
-
-/// The leader epoch in which the record at an offset was written, according to a log's epoch history.
-pub fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> LeaderEpoch {
-    let found = epochs.iter().rfind(|(_, start)| *start <= offset);
-    found.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
 }
 
 impl StageMemory {

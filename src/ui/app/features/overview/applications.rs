@@ -1,13 +1,18 @@
 //! The cards of the user's applications that write to the topic, or read it without a group.
 
+use std::time::Duration;
+
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, state_of, symptom_of};
+use klar_query::topic_events::sent_to_application;
 use klar_widgets::panels::PanelEdge;
 use klar_widgets::topic_diagram::scene::{ClientCard, SceneText, SceneTone, SceneWire, WireEnd};
 
 use super::client_ids::ShownClient;
+use super::inboxes;
+use super::traffic::CHANGE_SHOWN_US;
 use crate::context::ViewContext;
 
-/// The cards of the running applications that use the topic in this direction, other than as members of a group.
+/// The cards of the applications that use the topic in this direction, other than as members of a group.
 pub fn build<'a>(
     view: &mut ViewContext<'_>,
     topic: &str,
@@ -34,8 +39,13 @@ fn application_edges<'a>(
         .flat_map(|index| flow.edges_of_topic(index));
     let edges = edges.filter(|edge| {
         let application = &flow.applications[edge.application];
+        // A script that writes one record has often exited before that record has flown.
+        let has_just_written = direction == FlowDirection::Write
+            && edge
+                .last_active
+                .is_some_and(|at| view.now.since_us(at) < CHANGE_SHOWN_US);
         !application.is_own
-            && !application.is_stopped
+            && (!application.is_stopped || has_just_written)
             && edge.group.is_none()
             && health.direction_of(flow, edge) == Some(direction)
     });
@@ -74,7 +84,21 @@ fn card_of<'a>(
     card.details = details
         .map(|text| SceneText::new(text, SceneTone::Muted))
         .collect();
-    card.inbox = None;
+    let topic = &flow.topics[edge.topic].name;
+    card.inbox = card.inbox.and_then(|_| {
+        let fetched = sent_to_application(view.snapshot, flow, topic, &application.id);
+        Some(inboxes::of_fetched(view, topic, &fetched)).filter(|inbox| !inbox.is_empty())
+    });
+    if application.is_stopped {
+        card.edge = PanelEdge::Inactive;
+
+        // Nothing else draws the frame in which the card goes.
+        let shown_us = edge.last_active.map_or(0, |at| view.now.since_us(at));
+        if view.present.is_none() && !view.snapshot.pace.paused {
+            let rest = Duration::from_micros(CHANGE_SHOWN_US.saturating_sub(shown_us));
+            view.ctx.request_repaint_after(rest);
+        }
+    }
 
     // A snapshot has the topics of an application, but not its partitions.
     if direction == FlowDirection::Write {

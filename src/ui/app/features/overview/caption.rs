@@ -28,7 +28,7 @@ const COUNTER_STEP_US: u64 = 1_000_000;
 /// A button's width in heights, roughly. In a narrower card, it takes less room below the text than beside it.
 const BUTTON_ASPECT: f32 = 4.0;
 
-/// What a screen reader was last told.
+/// The caption that was last announced to a screen reader.
 #[derive(Debug, Clone, Default)]
 struct AnnouncedCaption {
     /// When the topic last changed, and the headline without its digits.

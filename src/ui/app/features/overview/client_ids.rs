@@ -3,6 +3,7 @@
 use klar_diagnosis::flow::FlowDirection;
 use klar_model::ProducerSnapshot;
 use klar_query::consumers::AnyConsumer;
+use klar_query::topic_events::AppendingClient;
 use klar_widgets::topic_diagram::scene::SceneClientId;
 
 use crate::context::state::SelectedItem;
@@ -22,11 +23,27 @@ impl ShownClient<'_> {
     pub fn id(&self) -> SceneClientId {
         SceneClientId(match self {
             ShownClient::You => "you".to_owned(),
-            ShownClient::Producer(producer) => format!("producer {}", producer.id),
+            ShownClient::Producer(producer) => return ShownClient::producer_id(producer.id),
             ShownClient::Consumer(consumer) => format!("consumer {}", consumer.id()),
             ShownClient::Member(_, id) => format!("member {id}"),
             ShownClient::Application(id, direction) => format!("application {id} {direction:?}"),
         })
+    }
+
+    fn producer_id(id: u64) -> SceneClientId {
+        SceneClientId(format!("producer {id}"))
+    }
+
+    /// The id of the card of a record's producer.
+    pub fn id_of_producer(producer: AppendingClient) -> Option<SceneClientId> {
+        match producer {
+            AppendingClient::You => Some(ShownClient::You.id()),
+            AppendingClient::Producer(id) => Some(ShownClient::producer_id(id)),
+            AppendingClient::Application(id) => {
+                Some(ShownClient::Application(id, FlowDirection::Write).id())
+            }
+            AppendingClient::Other => None,
+        }
     }
 
     /// What a click on its card selects.

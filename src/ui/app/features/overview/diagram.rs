@@ -4,13 +4,15 @@ use egui::{Rect, Ui};
 use klar_model::RecordAddress;
 use klar_widgets::card_controls::column_head;
 use klar_widgets::topic_diagram::scene::{ClientCard, SceneClientId, SceneItem, TopicScene};
-use klar_widgets::topic_diagram::{self, DiagramColumn, DiagramColumns, DiagramHost, DiagramState};
+use klar_widgets::topic_diagram::{self, DiagramColumn, DiagramColumns, DiagramHost};
 
 use super::actions::seek_partition;
 use super::client_ids::ShownClient;
-use super::state::{OverviewState, show_group};
+use super::kept_key::KeptKey;
+use super::state::{OverviewState, TopicDiagramMemory, show_group};
 use super::traffic::TopicTraffic;
 use super::{member_column, producer_column, rows};
+use crate::components::record_producers::mark_producers;
 use crate::context::ViewContext;
 use crate::context::main_view::DrawSendCard;
 use crate::context::state::SelectedItem;
@@ -21,46 +23,59 @@ struct OverviewHost<'a, 'v> {
     producers: Vec<ShownClient<'v>>,
     consumers: Vec<ShownClient<'v>>,
     draw_send_card: DrawSendCard,
+    kept_key: &'a mut Option<KeptKey>,
 }
 
+/// Returns by how much the lag that is drawn differs from the snapshot's.
 pub fn draw<'v>(
     ui: &mut Ui,
     view: &mut ViewContext<'v>,
     traffic: &TopicTraffic<'v>,
     columns: DiagramColumns,
     draw_send_card: DrawSendCard,
-) {
+) -> i64 {
     let topic = traffic.topic;
-    let (mut state, sent) = match OverviewState::of(view).diagram.take() {
-        Some((id, state)) if id == topic.id => (state, OverviewState::of(view).sent),
-        _ => (DiagramState::default(), None),
+    // Only the card *You* reports a position, and it is not always drawn.
+    let sent = OverviewState::of(view).sent.take();
+    let (mut memory, sent) = match OverviewState::of(view).diagram.take() {
+        Some(memory) if memory.topic == topic.id => (memory, sent),
+        _ => (TopicDiagramMemory::new(topic.id), None),
     };
 
-    let wanted = state.rows_to_build(traffic.partitions.len());
+    let wanted = memory.state.rows_to_build(traffic.partitions.len());
+    let mut rows = rows::build(view, traffic, wanted.clone(), &mut memory, sent);
+    mark_producers(
+        &mut rows,
+        view.snapshot,
+        &view.flow(),
+        &topic.name,
+        ShownClient::id_of_producer,
+    );
     let (producers, producer_cards) = producer_column::build(view, traffic, wanted.clone())
         .into_iter()
         .unzip();
-    let (consumers, consumer_cards) = member_column::build(view, traffic).into_iter().unzip();
+    let (consumers, consumer_cards) = member_column::build(view, traffic, &mut memory.skips)
+        .into_iter()
+        .unzip();
     let mut host = OverviewHost {
         view,
         traffic,
         producers,
         consumers,
         draw_send_card,
+        kept_key: &mut memory.kept_key,
     };
     let scene = TopicScene {
         rows_before: wanted.start,
         rows_after: traffic.partitions.len() - wanted.end,
-        rows: rows::build(host.view, traffic, wanted, sent),
+        rows,
         producers: producer_cards,
         consumers: consumer_cards,
         selected: host.selected(),
         ..TopicScene::default()
     };
 
-    // Only the card *You* reports a position, and it is not always drawn.
-    OverviewState::of(host.view).sent = None;
-    let output = topic_diagram::draw(ui, &scene, columns, &mut state, &mut host);
+    let output = topic_diagram::draw(ui, &scene, columns, &mut memory.state, &mut host);
     if let Some(item) = output.clicked {
         host.select(item);
     }
@@ -80,11 +95,12 @@ pub fn draw<'v>(
     let overview = OverviewState::of(view);
     if overview.sent != sent {
         if let Some((partition, _)) = overview.sent {
-            state.reveal_row(partition.0 as usize);
+            memory.state.reveal_row(partition.0 as usize);
         }
         ui.ctx().request_repaint();
     }
-    overview.diagram = Some((topic.id, state));
+    overview.diagram = Some(memory);
+    output.lag_shift
 }
 
 impl<'v> OverviewHost<'_, 'v> {
@@ -114,7 +130,12 @@ impl<'v> OverviewHost<'_, 'v> {
         let topic = self.traffic.topic.name.clone();
         let item = match item {
             SceneItem::Partition(index) => Some(SelectedItem::Partition(topic, index)),
-            SceneItem::Record(index, offset) => Some(SelectedItem::Record(topic, index, offset)),
+            SceneItem::Record(index, offset) => {
+                let keys = &self.view.state.key_palette;
+                *self.kept_key =
+                    KeptKey::of_record(self.view.snapshot, keys, &topic, index, offset);
+                Some(SelectedItem::Record(topic, index, offset))
+            }
             SceneItem::Client(id) => self
                 .clients()
                 .find(|client| client.id() == id)
@@ -147,9 +168,12 @@ impl DiagramHost for OverviewHost<'_, '_> {
                     is_empty,
                 );
             }
-            DiagramColumn::Partitions => {
-                rows::draw_head(&mut column_head(ui, "partitions", area), view, traffic)
-            }
+            DiagramColumn::Partitions => rows::draw_head(
+                &mut column_head(ui, "partitions", area),
+                view,
+                traffic,
+                self.kept_key,
+            ),
             DiagramColumn::Consumers => {
                 member_column::draw_head(ui, view, traffic, area, self.consumers.is_empty())
             }

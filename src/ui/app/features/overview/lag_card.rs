@@ -58,6 +58,15 @@ pub fn lag_text(
     }
 }
 
+/// A consumer group's lag in these partitions, if it is known in all of them.
+pub fn exact_lag(traffic: &TopicTraffic<'_>, rows: &[PartitionTraffic<'_>]) -> Option<i64> {
+    if !traffic.is_group_known || rows.iter().any(|row| row.lag.is_none()) {
+        return None;
+    }
+    let sum = LagSum::of(rows.iter().filter_map(|row| row.lag.as_ref()));
+    sum.number().filter(|_| sum.is_whole())
+}
+
 /// Red or amber if the health report finds that the group is blocked or falls behind in one of these partitions.
 pub fn lag_tone(
     view: &ViewContext<'_>,
@@ -78,7 +87,14 @@ pub fn lag_tone(
     }
 }
 
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>, rect: Rect) {
+/// `lag_shift` keeps the figure in step with the rows, while records are in flight.
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'_>,
+    rect: Rect,
+    lag_shift: i64,
+) {
     draw_panel(ui, rect, PanelEdge::Plain);
     let mut inside = rect.shrink(space::S);
     let id = ui.scope_id().with("lag card");
@@ -94,7 +110,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>,
     }
 
     let color = lag_tone(view, traffic, &traffic.partitions).color(ColorTheme::of(ui));
-    let text = match lag_text(view, traffic, &traffic.partitions).as_str() {
+    let text = match exact_lag(traffic, &traffic.partitions) {
+        Some(lag) if lag_shift != 0 => format!("lag {}", format::signed((lag + lag_shift).max(0))),
+        _ => lag_text(view, traffic, &traffic.partitions),
+    };
+    let text = match text.as_str() {
         "" => "Nothing to read".to_owned(),
         lag => format::capitalized(lag),
     };

@@ -1,35 +1,37 @@
 //! The column right of the partitions: the choice of a group, and its members with their last records and their buttons.
 
+use std::time::Duration;
+
 use egui::{Align, Layout, Rect, Ui, UiBuilder};
 use klar_base::word_lists::comma_list_at_most;
 use klar_diagnosis::flow::FlowDirection;
 use klar_diagnosis::group_order::inactive_groups_text;
-use klar_model::{AcknowledgeType, AutoOffsetReset, Command, ConsumerRequest, ConsumerState};
+use klar_model::{AutoOffsetReset, Command, ConsumerRequest, ConsumerState};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, ConsumerAction, available_actions, state_label};
 use klar_query::format;
+use klar_query::topic_events::sent_to_member;
 use klar_widgets as widgets;
 use klar_widgets::card_controls::{card_button, card_menu, column_head, rate_entries};
 use klar_widgets::panels::PanelEdge;
-use klar_widgets::record_card::RecordCard;
 use klar_widgets::theme::space;
-use klar_widgets::topic_diagram::scene::{
-    ClientCard, InboxCard, SceneText, SceneTone, SceneWire, WireEnd,
-};
+use klar_widgets::topic_diagram::scene::{ClientCard, SceneText, SceneTone, SceneWire, WireEnd};
+use klar_widgets::topic_diagram::{MotionMode, motion_mode};
 
 use super::actions::{add_group, add_member, controls_clients};
-use super::applications;
 use super::client_ids::ShownClient;
+use super::inboxes::SkipPlaces;
 use super::lag_card::lag_tone;
 use super::members::MemberTraffic;
 use super::state::show_group;
 use super::traffic::TopicTraffic;
+use super::{applications, inboxes};
 use crate::components::consumer_operations::perform;
 use crate::context::ViewContext;
 
+const RING_FRAME: Duration = Duration::from_millis(100);
 const MAX_LISTED_GROUPS: usize = 100;
 const MAX_LISTED_PARTITIONS: usize = 6;
-const MAX_LISTED_RECORDS: usize = 8;
 /// In records per second; 0 is no limit.
 const OFFERED_RATES: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 20.0, 0.0];
 
@@ -37,14 +39,16 @@ const OFFERED_RATES: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 20.0, 0.0];
 pub fn build<'a>(
     view: &mut ViewContext<'_>,
     traffic: &TopicTraffic<'a>,
+    skips: &mut SkipPlaces,
 ) -> Vec<(ShownClient<'a>, ClientCard)> {
     let mut cards = Vec::new();
     if let Some(group) = traffic.group {
+        skips.observe(view, &traffic.topic.name, group.name());
         cards.extend(
             traffic
                 .members
                 .iter()
-                .map(|member| member_card(view, traffic, group, member)),
+                .map(|member| member_card(view, traffic, group, member, skips)),
         );
     }
     cards.extend(applications::build(
@@ -60,6 +64,7 @@ fn member_card<'a>(
     traffic: &TopicTraffic<'a>,
     group: AnyGroup<'a>,
     member: &MemberTraffic<'a>,
+    skips: &mut SkipPlaces,
 ) -> (ShownClient<'a>, ClientCard) {
     let listed = comma_list_at_most(&member.partitions, MAX_LISTED_PARTITIONS);
     let mut details = vec![match member.partitions.len() {
@@ -86,6 +91,17 @@ fn member_card<'a>(
         ShownClient::Member(group.name(), member.id),
         ShownClient::Consumer,
     );
+    let topic = &traffic.topic.name;
+    let mut inbox = match member.own {
+        Some(own) => inboxes::of_own(view, traffic, member, own),
+        None => inboxes::of_fetched(
+            view,
+            topic,
+            &sent_to_member(view.snapshot, topic, group.name(), member.id),
+        ),
+    };
+    skips.add_cards(view.now, member, &mut inbox);
+
     let (status, edge) = member_status(member, group);
     let card = ClientCard {
         status,
@@ -94,9 +110,10 @@ fn member_card<'a>(
             .into_iter()
             .map(|text| SceneText::new(text, SceneTone::Muted))
             .collect(),
-        inbox: member
-            .own
-            .map(|own| inbox_of(view, &traffic.topic.name, own)),
+        // Other sources do not report what a member was sent, and its details need the room.
+        inbox: (member.own.is_some() || !inbox.is_empty()).then_some(inbox),
+        group: Some(group.name().to_owned()),
+        timeout_left: session_left(view, member),
         has_controls: member.own.is_some() && controls_clients(view),
         wires: wires.collect(),
         ..ClientCard::consumer(client.id(), &member.name)
@@ -104,39 +121,20 @@ fn member_card<'a>(
     (client, card)
 }
 
-fn inbox_of(view: &ViewContext<'_>, topic: &str, own: AnyConsumer<'_>) -> Vec<InboxCard> {
-    let (newest, count) = match own {
-        AnyConsumer::Regular(own) => (Vec::from_iter(own.newest.iter()), own.records),
-        AnyConsumer::Share(own) => {
-            // A renewal is not counted, and the record comes again with its outcome.
-            let settled = own
-                .newest
-                .iter()
-                .filter(|(_, how)| *how != AcknowledgeType::Renew);
-            let count = own.counts.accepted + own.counts.released + own.counts.rejected;
-            (settled.map(|(record, _)| record).collect(), count)
-        }
-    };
-    let numbered = newest.into_iter().zip((0..=count).rev());
-    let of_topic = numbered.filter(|(record, _)| record.topic == topic);
+/// The share of its session that a crashed member has left, at most: the session began with its last heartbeat.
+fn session_left(view: &ViewContext<'_>, member: &MemberTraffic<'_>) -> Option<f32> {
+    let crash = member.crash.as_ref().filter(|crash| !crash.is_removed)?;
+    let elapsed_ms = view.now.since_us(crash.at) as f32 / 1_000.0;
+    let left = 1.0 - elapsed_ms / crash.session_timeout_ms? as f32;
+    if left <= 0.0 {
+        return None;
+    }
 
-    let cards = of_topic.take(MAX_LISTED_RECORDS).map(|(record, number)| {
-        let mut card = RecordCard::of_consumed(record, &view.state.key_palette);
-        let position = format!("{}:{}", record.partition, record.offset);
-        let name = widgets::bidi::join_fields(&[&position, &card.key, &card.value]);
-        card.value = position;
-        InboxCard {
-            number,
-            partition: record.partition,
-            offset: record.offset,
-            card,
-            name,
-            mark: None,
-        }
-    });
-    let mut cards = Vec::from_iter(cards);
-    cards.reverse();
-    cards
+    let is_time_running = view.present.is_none() && !view.snapshot.pace.paused;
+    if is_time_running && motion_mode(view.ctx) == MotionMode::Full {
+        view.ctx.request_repaint_after(RING_FRAME);
+    }
+    Some(left)
 }
 
 fn member_status(member: &MemberTraffic<'_>, group: AnyGroup<'_>) -> (SceneText, PanelEdge) {

@@ -11,12 +11,15 @@ mod caption;
 mod client_ids;
 mod diagram;
 pub mod explanation;
+mod inboxes;
+mod kept_key;
 mod lag_card;
 mod lag_causes;
 mod member_column;
 pub mod members;
 mod producer_column;
 pub mod question_card;
+mod replica_logs;
 mod rows;
 mod state;
 pub mod traffic;
@@ -56,7 +59,7 @@ impl TopicTabContent for OverviewTab {
         let layout = OverviewLayout::new(whole, has_question, keeps_producers);
         brokers::draw(ui, view, topic, layout.brokers);
 
-        diagram::draw(ui, view, &traffic, layout.columns, self.draw_send_card);
+        let lag_shift = diagram::draw(ui, view, &traffic, layout.columns, self.draw_send_card);
 
         // A press on *Send* takes the focus until the button is released.
         let is_pressed = ui.input(|input| input.pointer.any_down());
@@ -67,7 +70,7 @@ impl TopicTabContent for OverviewTab {
         OverviewState::of(view).keeps_producers = is_typing || keeps_producers && is_pressed;
 
         if group.is_some() {
-            lag_card::draw(ui, view, &traffic, layout.lag);
+            lag_card::draw(ui, view, &traffic, layout.lag, lag_shift);
         }
         let caption = match group {
             Some(_) => layout.caption,
@@ -83,7 +86,10 @@ impl TopicTabContent for OverviewTab {
 
     fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
         let state = OverviewState::of(view);
-        state.diagram = None;
+        // An unfolded partition and a kept key are still there on return.
+        if let Some(diagram) = &mut state.diagram {
+            diagram.state.cancel_flag_move();
+        }
         state.keeps_producers = false;
     }
 }

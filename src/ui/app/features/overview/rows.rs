@@ -12,9 +12,7 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
 use klar_query::format;
 use klar_query::isolation::{ConsumingGroup, IsolationFilter, consuming_groups};
-use klar_query::key_colours::KeyShade;
 use klar_query::reassignment::is_reassigning;
-use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::reported::has_offsets;
 use klar_widgets as widgets;
 use klar_widgets::card_controls::{card_button, fitted_label};
@@ -22,11 +20,13 @@ use klar_widgets::panels::PanelEdge;
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::topic_diagram::scene::{
-    PartitionRow, RowId, SceneCard, SceneFlag, SceneFlagKind, SceneReplica, SceneText, SceneTone,
+    PartitionRow, RowId, SceneCard, SceneFlag, SceneFlagKind, SceneText, SceneTone,
 };
 
 use super::actions::controls_clients;
-use super::lag_card::{lag_text, lag_tone};
+use super::kept_key::KeptKey;
+use super::lag_card::{exact_lag, lag_text, lag_tone};
+use super::state::TopicDiagramMemory;
 use super::traffic::{PartitionTraffic, TopicTraffic};
 use crate::components::stage_parts::{REQUESTED_BEFORE_END, previewed_range};
 use crate::context::ViewContext;
@@ -41,6 +41,7 @@ pub fn build(
     view: &ViewContext<'_>,
     traffic: &TopicTraffic<'_>,
     wanted: Range<usize>,
+    memory: &mut TopicDiagramMemory,
     sent: Option<(PartitionIndex, Offset)>,
 ) -> Vec<PartitionRow> {
     let mut other_groups = consuming_groups(view.snapshot, &traffic.topic.name, MAX_FLAGS);
@@ -53,13 +54,13 @@ pub fn build(
         let rate = if is_busy { row.rate } else { None };
         let (note, edge) = note_of(row, rate, hot == Some(log.index));
 
-        let lag = lag_text(view, traffic, std::slice::from_ref(row));
-        let replicas = log.replicas.iter().map(|replica| SceneReplica {
-            broker: replica.broker,
-            role: ReplicaDisplayRole::of(log, replica),
-        });
-        let mut replicas = Vec::from_iter(replicas);
-        replicas.sort_by_key(|replica| replica.broker);
+        let rows = std::slice::from_ref(row);
+        let lag_records = exact_lag(traffic, rows);
+        let tone = lag_tone(view, traffic, rows);
+        let lag = match lag_records.filter(|_| log.log_end.0 > 0) {
+            Some(records) => SceneText::of_lag(records, tone),
+            None => SceneText::new(lag_text(view, traffic, rows), tone),
+        };
 
         let mut cards = cards_of(view, &traffic.topic.name, row);
         if let Some((_, offset)) = sent.filter(|(partition, _)| *partition == log.index) {
@@ -69,14 +70,11 @@ pub fn build(
         }
 
         let is_known = has_offsets(log) && log.log_end.0 >= 0;
-        PartitionRow {
+        let mut built = PartitionRow {
             edge,
             note,
-            lag: SceneText::optional(
-                &[&lag, lag.trim_start_matches("lag ")],
-                lag_tone(view, traffic, std::slice::from_ref(row)),
-            ),
-            replicas,
+            lag,
+            lag_records,
             known_end: known_end(row),
             cards,
             high_watermark: Some(log.high_watermark),
@@ -86,7 +84,33 @@ pub fn build(
                 RowId::Log(log.index),
                 is_known.then_some(log.log_start.0..log.log_end.0),
             )
+        };
+
+        memory.unreplicated.observe(log, &built);
+        built.replicas = memory.unreplicated.replicas_of(log);
+        if memory.state.unfolded() == Some(log.index) && built.note.longest().is_empty() {
+            let in_sync = format!(
+                "{} of {} replicas in sync",
+                log.isr.len(),
+                log.replicas.len()
+            );
+            built.note = SceneText::optional(&[&in_sync], SceneTone::Muted);
         }
+        if let Some(key) = &mut memory.kept_key {
+            key.keep_in(&mut built, view.snapshot, &traffic.topic.name);
+        }
+        // Unfolded, only the lines of the brokers that are down fade.
+        if row.availability == PartitionAvailability::Offline
+            && memory.state.unfolded() != Some(log.index)
+        {
+            for slot in built.cards.values_mut() {
+                slot.card = slot
+                    .card
+                    .take()
+                    .map(|card| card.with_style(CardStyle::Faded));
+            }
+        }
+        built
     });
     rows.collect()
 }
@@ -116,7 +140,12 @@ pub fn request_records(
     });
 }
 
-pub fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
+pub fn draw_head(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    traffic: &TopicTraffic<'_>,
+    kept_key: &mut Option<KeptKey>,
+) {
     let topic = traffic.topic;
     if controls_clients(view)
         && !topic.internal
@@ -133,6 +162,17 @@ pub fn draw_head(ui: &mut Ui, view: &mut ViewContext<'_>, traffic: &TopicTraffic
                 view.send_reporting_failure(command);
             }
             return;
+        }
+
+        if let Some(key) = kept_key {
+            let text = format!("{} stays in view", key.name);
+            if card_button(ui, "×", "Let the key scroll away")
+                .on_hover_text("Let the key scroll away")
+                .clicked()
+            {
+                *kept_key = None;
+            }
+            return fitted_label(ui, &[text], theme::body(), ColorTheme::of(ui).text);
         }
 
         let partitions = format::pluralize(topic.partitions.len() as u64, "partition");
@@ -244,18 +284,11 @@ fn card_at(
     offset: Offset,
 ) -> RecordCard {
     let Ok(index) = lane.cells.binary_search_by_key(&offset, |cell| cell.offset) else {
-        return RecordCard {
-            key: "gap".to_owned(),
-            value: String::new(),
-            shade: KeyShade::Null,
-            style: CardStyle::Hollow,
-        };
+        return RecordCard::without_record("gap", CardStyle::Hollow);
     };
 
     let mut card = RecordCard::of_cell(lane, &lane.cells[index], &view.state.key_palette);
-    if row.availability == PartitionAvailability::Offline {
-        card.with_style(CardStyle::Faded)
-    } else if filter.is_aborted(offset) {
+    if filter.is_aborted(offset) {
         "aborted".clone_into(&mut card.value);
         card.with_style(CardStyle::Hollow)
     } else if offset < row.partition.high_watermark && filter.hides(offset) {
@@ -277,10 +310,13 @@ fn fetched_offsets(
         .map(|range| range.offsets.clone())
         .reduce(|first, last| first.start..last.end)?;
 
-    // A consumer fetches ahead of its position, but only klar's own report how far.
+    // A consumer fetches ahead of its position. klar's own reports where that is, if it has processed all that it polled.
     let Some(AnyConsumer::Regular(own)) = owner.own else {
         return Some(offsets);
     };
+    if own.in_hand > 0 {
+        return Some(offsets);
+    }
     let mut owned = own.partitions.iter();
     let owned = owned.find(|owned| {
         owned.partition == row.partition.index && owned.topic == traffic.topic.name

@@ -6,14 +6,38 @@ use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_query::any_group::AnyGroup;
 use klar_widgets::topic_diagram::DiagramState;
 
+use super::inboxes::SkipPlaces;
+use super::kept_key::KeptKey;
+use super::replica_logs::UnreplicatedCards;
 use crate::components::diagram_subject::DiagramSubject;
 use crate::context::ViewContext;
 use crate::context::state::UiState;
 
+/// What belongs to one topic.
+#[derive(Debug, Clone)]
+pub struct TopicDiagramMemory {
+    pub topic: TopicId,
+    pub state: DiagramState,
+    pub unreplicated: UnreplicatedCards,
+    pub skips: SkipPlaces,
+    pub kept_key: Option<KeptKey>,
+}
+
+impl TopicDiagramMemory {
+    pub fn new(topic: TopicId) -> TopicDiagramMemory {
+        TopicDiagramMemory {
+            topic,
+            state: DiagramState::default(),
+            unreplicated: UnreplicatedCards::default(),
+            skips: SkipPlaces::default(),
+            kept_key: None,
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct OverviewState {
-    /// The diagram's state, and the topic that it belongs to.
-    pub diagram: Option<(TopicId, DiagramState)>,
+    pub diagram: Option<TopicDiagramMemory>,
     /// Where the user's last record was written.
     pub sent: Option<(PartitionIndex, Offset)>,
     /// Whether the user types in the producers' column. If it went away, the next letters would be shortcuts.
@@ -46,7 +70,7 @@ impl OverviewState {
 /// Whether `Esc` cancels the move of a flag, instead of leaving the page.
 pub fn is_moving_flag(state: &UiState) -> bool {
     let diagram = state.features.get::<OverviewState>().diagram.as_ref();
-    state.shows_overview() && diagram.is_some_and(|(_, diagram)| diagram.is_moving_flag())
+    state.shows_overview() && diagram.is_some_and(|diagram| diagram.state.is_moving_flag())
 }
 
 /// The chosen group if it reads the topic, or else the largest that does. Among equals, the usual order decides.

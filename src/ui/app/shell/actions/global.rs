@@ -129,14 +129,14 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Reduce motion",
         group: "Window",
         shortcut: None,
-        is_enabled: |view| !view.state.preferences.reduce_motion && view.profile().knows_requests,
+        is_enabled: |view| !view.state.preferences.reduce_motion,
         run: |view| view.state.preferences.reduce_motion = true,
     },
     UiAction {
-        name: "Animate requests",
+        name: "Show motion (animate records)",
         group: "Window",
         shortcut: None,
-        is_enabled: |view| view.state.preferences.reduce_motion && view.profile().knows_requests,
+        is_enabled: |view| view.state.preferences.reduce_motion,
         run: |view| view.state.preferences.reduce_motion = false,
     },
     UiAction {

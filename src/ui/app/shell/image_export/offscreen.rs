@@ -8,7 +8,6 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, SnapshotFocus, VisibleRows};
 use klar_query::history::MetricsHistory;
-use klar_query::history::request_animations::RequestAnimations;
 use klar_source::SourceCapabilities;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
@@ -95,7 +94,6 @@ impl OffscreenWindow {
                 snapshot,
                 state: &mut self.state,
                 history: &self.history,
-                request_animations: &RequestAnimations::default(),
                 recording: &SnapshotRecording::default(),
                 present: None,
                 notices: &mut NoticeQueue::default(),

@@ -1,7 +1,7 @@
 //! V1: each frame shows one immutable snapshot, and every number in it is the one that `klar ctl snapshot` prints for
 //! that snapshot.
 //!
-//! Rates, curves, request animations and step durations are not compared, because they are derived from several
+//! Rates, curves and step durations are not compared, because they are derived from several
 //! snapshots. Neither are event sentences, which `klar ctl events` prints word for word. Any other standalone number in
 //! a view drawn here or in the inspector fails the test until it is compared.
 //!
@@ -34,12 +34,12 @@ use klar_model::*;
 use klar_source::SnapshotSource;
 use printed_snapshot::PrintedSnapshot;
 use rules::{ComparisonReport, compare_frame, legend};
-pub use rules::{TOPIC, TestScreen};
 
 use crate::failover_story::FixedSnapshotSource;
 use crate::fixture::fake_topic;
 use crate::harness::{SIZES, Window, step_until, window_on};
 use crate::pinned_source::PinnedSource;
+pub use rules::{TOPIC, TestScreen};
 
 /// Makes the window show a screen.
 fn show(state: &mut UiState, screen: TestScreen) {

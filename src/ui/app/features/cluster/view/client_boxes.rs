@@ -1,7 +1,7 @@
 //! The clients beside the broker cards: a box for each, with connector lines to the brokers it talks to.
 //!
 //! A connector ends at the rows of its partitions if there are only a few, and otherwise at the card's side. The
-//! requests of its connections are animated along it.
+//! pending requests of its connections stand on it.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ use klar_widgets::{self as widgets};
 use super::curve::LinkCurve;
 use super::diagram::DiagramScope;
 use super::layout::{CardsLayout, DiagramColumns, card_body};
-use super::link_lines::{OccupiedAreas, draw_cross, draw_flight, draw_request_arrow};
+use super::link_lines::{draw_cross, draw_request_arrow};
 use super::rows::ReplicaRow;
 use super::{clients, groups, stranded_text};
 use crate::context::ViewContext;
@@ -102,7 +102,6 @@ pub struct BrokerCards<'a, 'p> {
     pub rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
     pub availability: &'a AvailabilityCheck,
     pub stranded: &'a [StrandedRoute],
-    pub occupied: &'a OccupiedAreas,
     pub scope: DiagramScope<'p>,
 }
 
@@ -180,7 +179,6 @@ impl BrokerCards<'_, '_> {
         places: &[Rect],
         count: usize,
     ) {
-        self.occupied.reserve(places);
         // Connectors share parts of their way, so the stranded ones are drawn last.
         for stranded in [false, true] {
             for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
@@ -322,7 +320,7 @@ impl BrokerCards<'_, '_> {
         is_behind.then(|| [pos2(outer, y), pos2(inner, y)])
     }
 
-    /// Animates a connector's completed requests, and draws its pending ones.
+    /// Draws a connector's pending requests.
     fn draw_traffic(
         &self,
         ui: &Ui,
@@ -330,17 +328,6 @@ impl BrokerCards<'_, '_> {
         connector: &BrokerConnector<'_>,
         trunk: &LinkCurve,
     ) {
-        for connection in &connector.connections {
-            let there = (connection.broker, connection.id);
-            let flying = view
-                .request_animations
-                .active()
-                .iter()
-                .filter(|f| f.connection == there);
-            for one in flying {
-                draw_flight(ui, view, trunk, (one, one.is_reversed), self.occupied);
-            }
-        }
         if self.scope.is_presenting {
             return;
         }

@@ -19,7 +19,7 @@ use super::client_boxes::{self, BrokerCards};
 use super::lanes::{self, LaneColumns};
 use super::layout::{CardExtras, CardsLayout, DiagramColumns};
 use super::legend::DiagramLegend;
-use super::link_lines::{self, OccupiedAreas};
+use super::link_lines;
 use super::racks::{self, RackBands};
 use super::rows::{self, ReplicaRow};
 use super::{drag, stale_leaders};
@@ -106,14 +106,12 @@ impl<'a> ClusterDiagram<'a> {
         let topic_names = view.topic_names();
         let columns = LaneColumns::new(ui, view, &self.rows, layout, self.scope.is_presenting);
         let metrics = paint::metrics(ui.ctx().pixels_per_point());
-        let occupied = OccupiedAreas::new(&layout.cards, self.scope.is_presenting);
         let availability = AvailabilityCheck::new(self.snapshot);
         let cards = BrokerCards {
             availability: &availability,
             layout,
             rows: &self.rows,
             stranded: &stranded_routes(self.snapshot),
-            occupied: &occupied,
             scope: self.scope,
         };
         self.racks.draw(ui, view, layout);
@@ -137,7 +135,7 @@ impl<'a> ClusterDiagram<'a> {
         }
         self.draw_splits(ui, layout, &columns);
         if view.profile().knows_requests {
-            link_lines::draw(ui, view, layout, self.scope.is_presenting, &occupied);
+            link_lines::draw(ui, view, layout, self.scope.is_presenting);
         }
         drag::draw(ui, view, &layout.cards);
         self.request_visible_data(view, &columns);

@@ -2,14 +2,11 @@
 //!
 //! Cards in several columns leave no room for all links, so there only the faulty ones and the selected one are drawn.
 
-use std::cell::RefCell;
-
 use egui::{
     Align2, Color32, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, Vec2, WidgetInfo,
     pos2, vec2,
 };
-use klar_query::history::request_animations::RequestAnimation;
-use klar_query::{faults, format};
+use klar_query::faults;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
@@ -27,44 +24,8 @@ const REQUEST_SPACING: f32 = 0.055;
 /// Where a request that waits at its target broker is drawn, as a fraction of the curve.
 const ARRIVED_POSITION: f32 = 0.92;
 
-/// The areas that the count labels of animated requests must not cover: cards, boxes and other labels.
-pub struct OccupiedAreas(RefCell<Vec<Rect>>);
-
-impl OccupiedAreas {
-    /// An audience is shown no counts, so for it no area is free.
-    pub fn new(cards: &[Rect], is_presenting: bool) -> OccupiedAreas {
-        let taken = if is_presenting {
-            &[Rect::EVERYTHING]
-        } else {
-            cards
-        };
-        OccupiedAreas(RefCell::new(taken.to_vec()))
-    }
-
-    /// Keeps these areas free of count labels.
-    pub fn reserve(&self, places: &[Rect]) {
-        self.0.borrow_mut().extend_from_slice(places);
-    }
-
-    /// Reserves an area if it is free, and returns whether it was.
-    fn try_reserve(&self, place: Rect) -> bool {
-        let mut taken = self.0.borrow_mut();
-        let is_free = !taken.iter().any(|one| one.intersects(place));
-        if is_free {
-            taken.push(place);
-        }
-        is_free
-    }
-}
-
 /// Draws every link and handles clicks on them. An audience is not shown the pending requests.
-pub fn draw(
-    ui: &Ui,
-    view: &mut ViewContext<'_>,
-    layout: &CardsLayout,
-    is_presenting: bool,
-    occupied: &OccupiedAreas,
-) {
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, layout: &CardsLayout, is_presenting: bool) {
     let snapshot = view.snapshot.clone();
     let place = |id| snapshot.brokers.iter().position(|broker| broker.id == id);
     let links = BrokerPairLink::all(&snapshot);
@@ -97,16 +58,6 @@ pub fn draw(
         }
         if !is_presenting {
             draw_pending_requests(ui, link, curve, &flows);
-        }
-        for one in view.request_animations.active() {
-            let (target, sender) = (one.connection.0, one.peer);
-            if sender == Some(link.a) && target == link.b
-                || sender == Some(link.b) && target == link.a
-            {
-                // Fetched records travel from the leader back to the follower that sent the request.
-                let from_a = (sender == Some(link.a)) != one.is_reversed;
-                draw_flight(ui, view, curve, (one, !from_a), occupied);
-            }
         }
     }
     let mut labels = Vec::new();
@@ -359,38 +310,6 @@ pub fn draw_request_arrow(ui: &Ui, curve: &LinkCurve, share: f32, back: bool, ar
     let (fill, stroke) = request_style(arrived, ColorTheme::of(ui));
     ui.painter()
         .add(Shape::convex_polygon(corners, fill, stroke));
-}
-
-/// Animates completed requests as a dot that moves along the curve or `back`, with the number of requests it stands
-/// for. With reduced motion, the whole line lights up instead.
-pub fn draw_flight(
-    ui: &Ui,
-    view: &ViewContext<'_>,
-    curve: &LinkCurve,
-    (flight, back): (&RequestAnimation, bool),
-    occupied: &OccupiedAreas,
-) {
-    let theme = ColorTheme::of(ui);
-    if view.state.preferences.reduce_motion {
-        let stroke = Stroke::new(size::LINE_STRONG, theme.accent);
-        ui.painter().add(Shape::line(curve.points.clone(), stroke));
-        return;
-    }
-    let share = flight.progress(view.wall);
-    let at = curve.point_at(if back { 1.0 - share } else { share });
-    ui.painter()
-        .circle_filled(at, size::DOT * 0.75, theme.accent);
-    // Lines share their start and end points, where the counts would overlap.
-    if flight.count > 1 && (0.12..0.88).contains(&share) {
-        let text = format!("×{}", format::count(flight.count));
-        let painter = ui.painter();
-        let text = painter.layout_no_wrap(text, theme::mono_small(), theme.muted);
-        let beside = at + vec2(space::S, -space::S);
-        let place = Align2::LEFT_CENTER.anchor_size(beside, text.size());
-        if occupied.try_reserve(place) {
-            painter.galley(place.min, text, theme.muted);
-        }
-    }
 }
 
 /// The fill and outline of a request arrow. It is hollow if the request has arrived and waits.

@@ -20,6 +20,10 @@ use crate::features::lessons::state::LessonInput;
 /// The most groups on a stage.
 const MAX_GROUPS: usize = 3;
 
+/// The ids of the cards that the stage adds to its scene.
+pub const FORM_ID: &str = "you";
+pub const PARTITIONER_ID: &str = "partitioner";
+
 pub struct StageCanvas<'a> {
     pub theme: &'static ColorTheme,
     pub snapshot: &'a ClusterSnapshot,

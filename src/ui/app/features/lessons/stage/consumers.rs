@@ -74,6 +74,7 @@ fn build_card(canvas: &StageCanvas<'_>, group: &str, consumer: &ConsumerSnapshot
         sum_text(canvas, consumer),
     ];
     ClientCard {
+        group: Some(group.to_owned()),
         edge,
         status,
         details: details.into_iter().flatten().collect(),

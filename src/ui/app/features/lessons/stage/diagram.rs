@@ -3,6 +3,7 @@
 //! This file chooses the scene's measures, and puts the lesson's own parts around it.
 
 use egui::{Rect, Ui, UiBuilder, vec2};
+use klar_diagnosis::flow::FlowGraph;
 use klar_lessons::{StageDetail, StageLayout};
 use klar_widgets::panels::{draw_phrases, take_top};
 use klar_widgets::theme::{self, cluster, overview as measure, record, size, space};
@@ -15,6 +16,7 @@ use super::canvas::StageCanvas;
 use super::{
     consumers, flags, partitioner, produce_requests, producers, record_fields, rows, send_card,
 };
+use crate::components::record_producers::mark_producers;
 use crate::context::state::SelectedItem;
 use crate::features::lessons::stage_measures;
 
@@ -34,6 +36,12 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, state: &mut DiagramState,
         selected: selected_item(canvas),
         ..TopicScene::default()
     };
+    // A lesson has no applications, so it needs no graph of them.
+    let (flow, topic) = (FlowGraph::default(), &canvas.topic.name);
+    mark_producers(&mut scene.rows, canvas.snapshot, &flow, topic, |client| {
+        producers::source_of(canvas, client)
+    });
+
     let widths = divide(canvas, &scene, area);
     scene.style = choose_style(canvas, &scene, widths.partitions.width());
     if let Some(column) = widths.consumers {

@@ -9,7 +9,7 @@ use klar_widgets::topic_diagram::scene::{
     ClientCard, SceneClientId, SceneTone, SceneWire, WireEnd,
 };
 
-use super::canvas::StageCanvas;
+use super::canvas::{PARTITIONER_ID, StageCanvas};
 use super::send_card;
 use crate::features::lessons::stage_measures;
 
@@ -65,7 +65,7 @@ pub fn draw_column(
         draw_phrases(ui, line, [(text.as_str(), theme::stage_mono(), *color)]);
     }
 
-    let mut card = ClientCard::producer(SceneClientId("partitioner".to_owned()), "Partitioner");
+    let mut card = ClientCard::producer(SceneClientId(PARTITIONER_ID.to_owned()), "Partitioner");
     for partition in canvas.partitions() {
         let tone = if chosen == Some(partition.index) {
             SceneTone::Accent

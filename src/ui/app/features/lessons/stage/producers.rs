@@ -6,6 +6,7 @@ use klar_model::{Acks, ProducerSnapshot};
 use klar_query::format;
 use klar_query::key_colours::KeyShade;
 use klar_query::requests::waiting_records;
+use klar_query::topic_events::AppendingClient;
 use klar_widgets::panels::{PanelEdge, take_top};
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::space;
@@ -13,12 +14,13 @@ use klar_widgets::topic_diagram::scene::{
     ClientCard, SceneClientId, SceneText, SceneTone, SceneWire, WireEnd,
 };
 
-use super::canvas::StageCanvas;
+use super::canvas::{FORM_ID, PARTITIONER_ID, StageCanvas};
 use super::{diagram, send_card};
 use crate::features::lessons::stage_measures;
 
 /// The most producers in a scene; the newest are shown.
 const MAX_PRODUCERS: usize = 3;
+const ABSENT_ID: &str = "no producer";
 
 /// The producers of a lesson's scene. A form takes their place.
 pub fn build(canvas: &StageCanvas<'_>) -> Vec<ClientCard> {
@@ -39,6 +41,26 @@ pub fn build(canvas: &StageCanvas<'_>) -> Vec<ClientCard> {
         cards[0].wires.clear();
     }
     cards
+}
+
+fn id_of(producer: u64) -> SceneClientId {
+    SceneClientId(format!("producer {producer}"))
+}
+
+/// The card from which a record flies, which is the one at which its wire begins.
+pub fn source_of(canvas: &StageCanvas<'_>, client: AppendingClient) -> Option<SceneClientId> {
+    let name = match client {
+        AppendingClient::Application(_) | AppendingClient::Other => return None,
+        AppendingClient::You | AppendingClient::Producer(_)
+            if canvas.shows(StageDetail::Partitioner) =>
+        {
+            PARTITIONER_ID
+        }
+        AppendingClient::Producer(id) => return Some(id_of(id)),
+        AppendingClient::You if canvas.has_form() => FORM_ID,
+        AppendingClient::You => ABSENT_ID,
+    };
+    Some(SceneClientId(name.to_owned()))
 }
 
 /// The cards of at most `most` producers, or one that says that there is none.
@@ -82,7 +104,7 @@ pub fn absent_card(canvas: &StageCanvas<'_>) -> ClientCard {
     ClientCard {
         edge: PanelEdge::Inactive,
         max_height: stage_measures::PRODUCER_HEIGHT,
-        ..ClientCard::producer(SceneClientId("no producer".to_owned()), text)
+        ..ClientCard::producer(SceneClientId(ABSENT_ID.to_owned()), text)
     }
 }
 
@@ -92,10 +114,7 @@ pub fn build_card(canvas: &StageCanvas<'_>, producer: &ProducerSnapshot) -> Clie
         edge,
         details: vec![SceneText::new(progress, tone)],
         max_height: stage_measures::PRODUCER_HEIGHT,
-        ..ClientCard::producer(
-            SceneClientId(format!("producer {}", producer.id)),
-            &producer.plan.name,
-        )
+        ..ClientCard::producer(id_of(producer.id), &producer.plan.name)
     };
     if canvas.shows(StageDetail::Acks) {
         let acks = match producer.plan.settings.acks {

@@ -6,6 +6,7 @@ use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, Vec2, pos2, vec2};
 use klar_base::ids::Offset;
 use klar_lessons::{ButtonPlace, StageDetail};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
+use klar_query::replicas::epoch_at;
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use klar_query::requests::waiting_records;
 use klar_widgets::input::focus_group::FocusGroup;
@@ -18,7 +19,6 @@ use super::canvas::StageCanvas;
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
 use super::{failover_times, producers};
 use crate::features::lessons::stage_measures;
-use crate::features::lessons::stage_memory::epoch_at;
 
 /// The most brokers on the stage. Those with a replica come first.
 const MAX_BROKERS: usize = 5;

@@ -8,7 +8,7 @@ use klar_widgets::topic_diagram::scene::{
     ClientCard, SceneClientId, SceneTone, SceneWire, WireEnd,
 };
 
-use super::canvas::StageCanvas;
+use super::canvas::{FORM_ID, StageCanvas};
 use crate::features::lessons::state::LessonInput;
 
 /// The height of the card, without its heading.
@@ -23,7 +23,7 @@ pub fn card(canvas: &StageCanvas<'_>) -> ClientCard {
     let tone = SceneTone::Accent;
     ClientCard {
         wires: vec![SceneWire { to, tone }],
-        ..ClientCard::producer(SceneClientId("you".to_owned()), "You")
+        ..ClientCard::producer(SceneClientId(FORM_ID.to_owned()), "You")
     }
 }
 

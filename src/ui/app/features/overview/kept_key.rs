@@ -1,0 +1,85 @@
+//! The key of the record that the user clicked last. Its newest records stay in their rows while the others fold.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::{ClusterSnapshot, RecordLane};
+use klar_query::isolation::is_record;
+use klar_query::key_colours::KeyPalette;
+use klar_widgets::record_card::RecordCard;
+use klar_widgets::topic_diagram::scene::{PartitionRow, SceneCard};
+
+const MAX_RECORDS_PER_ROW: usize = 3;
+/// A key is usually in one partition, and in another after partitions were added.
+const MAX_PARTITIONS: usize = 16;
+
+#[derive(Debug, Clone)]
+pub struct KeptKey {
+    hash: u32,
+    pub name: String,
+    /// The lanes move on, so the cards are kept here.
+    cards: BTreeMap<PartitionIndex, BTreeMap<Offset, RecordCard>>,
+}
+
+fn lanes_of<'a>(
+    snapshot: &'a ClusterSnapshot,
+    topic: &'a str,
+    partition: PartitionIndex,
+) -> impl Iterator<Item = &'a RecordLane> {
+    let lanes = snapshot.lanes.iter().map(|lane| &**lane);
+    lanes.filter(move |lane| lane.partition == partition && lane.topic == topic)
+}
+
+impl KeptKey {
+    /// `None` if the record has no key, or is not in the snapshot.
+    pub fn of_record(
+        snapshot: &ClusterSnapshot,
+        keys: &KeyPalette,
+        topic: &str,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> Option<KeptKey> {
+        lanes_of(snapshot, topic, partition).find_map(|lane| {
+            let cell = lane
+                .cells
+                .iter()
+                .find(|cell| cell.offset == offset && is_record(cell.kind))?;
+            Some(KeptKey {
+                hash: cell.key_hash?,
+                name: RecordCard::key_label(lane, cell, keys),
+                cards: BTreeMap::new(),
+            })
+        })
+    }
+
+    /// Remembers the key's records in this row, and adds those that it no longer has.
+    pub fn keep_in(&mut self, row: &mut PartitionRow, snapshot: &ClusterSnapshot, topic: &str) {
+        let partition = row.id.partition();
+        let mut cards = self.cards.remove(&partition).unwrap_or_default();
+        for lane in lanes_of(snapshot, topic, partition) {
+            // Compaction or a truncation may have removed one that was kept.
+            cards.retain(|offset, _| !(lane.from..lane.to).contains(offset));
+            let of_key = lane
+                .cells
+                .iter()
+                .filter(|cell| cell.key_hash == Some(self.hash) && is_record(cell.kind));
+            cards.extend(of_key.filter_map(|cell| {
+                Some((cell.offset, row.cards.get(&cell.offset)?.card.clone()?))
+            }));
+        }
+        cards.retain(|offset, _| row.log.as_ref().is_some_and(|log| log.contains(&offset.0)));
+        while cards.len() > MAX_RECORDS_PER_ROW {
+            cards.pop_first();
+        }
+
+        for (offset, card) in &cards {
+            row.kept.push(offset.0);
+            row.cards
+                .entry(*offset)
+                .or_insert_with(|| SceneCard::of(card.clone()));
+        }
+        if !cards.is_empty() && self.cards.len() < MAX_PARTITIONS {
+            self.cards.insert(partition, cards);
+        }
+    }
+}

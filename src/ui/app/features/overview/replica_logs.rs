@@ -1,0 +1,123 @@
+//! What each replica of a partition has, including the records that an election has lost.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
+use klar_model::{PartitionSnapshot, ReplicaSnapshot};
+use klar_query::key_colours::KeyShade;
+use klar_query::replicas::{ReplicaDisplayRole, epoch_at};
+use klar_widgets::record_card::{CardStyle, RecordCard};
+use klar_widgets::topic_diagram::MAX_SLOTS;
+use klar_widgets::topic_diagram::scene::{PartitionRow, SceneReplica};
+
+/// For all partitions of the topic together.
+const MAX_REMEMBERED_RECORDS: usize = 256;
+
+/// The cards that were drawn beyond a high watermark. If they are lost, no leader can show them any more.
+#[derive(Debug, Clone, Default)]
+pub struct UnreplicatedCards(BTreeMap<(PartitionIndex, Offset, LeaderEpoch), RecordCard>);
+
+impl UnreplicatedCards {
+    /// Call it with every row that is built.
+    pub fn observe(&mut self, log: &PartitionSnapshot, row: &PartitionRow) {
+        self.0.retain(|(partition, offset, epoch), _| {
+            let has_it = |replica: &ReplicaSnapshot| {
+                diverged_offsets(log, replica).contains(offset)
+                    && epoch_at(&replica.epochs, *offset) == *epoch
+            };
+            *partition != log.index
+                || *offset >= log.high_watermark
+                || log.replicas.iter().any(has_it)
+        });
+
+        for (offset, slot) in row.cards.range(log.high_watermark..) {
+            if let Some(card) = slot
+                .card
+                .as_ref()
+                .filter(|_| self.0.len() < MAX_REMEMBERED_RECORDS)
+            {
+                let key = (log.index, *offset, epoch_at(&log.epochs, *offset));
+                self.0.entry(key).or_insert_with(|| card.clone());
+            }
+        }
+    }
+
+    pub fn replicas_of(&self, log: &PartitionSnapshot) -> Vec<SceneReplica> {
+        let replicas = log.replicas.iter().map(|replica| {
+            let diverged = diverged_offsets(log, replica);
+            let shown = diverged.start.0.max(diverged.end.0 - MAX_SLOTS as i64)..diverged.end.0;
+            let cards = shown
+                .map(Offset)
+                .map(|offset| (offset, self.lost_card(log, replica, offset)));
+
+            let role = ReplicaDisplayRole::of(log, replica);
+            let is_reported = replica.log_end.0 >= 0 && role != ReplicaDisplayRole::Unknown;
+            // Each broker reports at its own moment. Still, no follower is ahead of its leader, and one that is in sync
+            // has every record below the high watermark.
+            let end = match role {
+                ReplicaDisplayRole::Leader => log.log_end,
+                ReplicaDisplayRole::InSync => {
+                    replica.log_end.max(log.high_watermark).min(log.log_end)
+                }
+                _ => replica.log_end.min(log.log_end),
+            };
+            let end = if diverged.is_empty() {
+                end
+            } else {
+                diverged.start
+            };
+            SceneReplica {
+                broker: replica.broker,
+                role,
+                end: is_reported.then_some(end),
+                diverged: cards.collect(),
+            }
+        });
+
+        let mut replicas = Vec::from_iter(replicas);
+        replicas.sort_by_key(|replica| replica.broker);
+        replicas
+    }
+
+    fn lost_card(
+        &self,
+        log: &PartitionSnapshot,
+        replica: &ReplicaSnapshot,
+        offset: Offset,
+    ) -> RecordCard {
+        let remembered = self
+            .0
+            .get(&(log.index, offset, epoch_at(&replica.epochs, offset)));
+        RecordCard {
+            key: remembered.map_or_else(|| "lost".to_owned(), |card| card.key.clone()),
+            value: remembered.map_or_else(String::new, |_| "lost".to_owned()),
+            shade: KeyShade::Null,
+            style: CardStyle::Lost,
+        }
+    }
+}
+
+/// The end of a replica's log that its leader does not have, and that it will truncate (KIP-101).
+fn diverged_offsets(log: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Range<Offset> {
+    let end = replica.log_end;
+    let last_epoch = epoch_at(&replica.epochs, end + -1);
+    if log.leader == Some(replica.broker) || last_epoch == LeaderEpoch::NONE {
+        return end..end;
+    }
+
+    // A follower in the leader's own epoch that seems ahead of it has only reported later.
+    let next_epoch = log.epochs.iter().find(|(epoch, _)| *epoch > last_epoch);
+    let shared_end = match next_epoch {
+        // The history is cut short, so the end of that epoch is not known.
+        Some(_)
+            if log.epochs.len() >= klar_model::EPOCHS_SHOWN && next_epoch == log.epochs.first() =>
+        {
+            end
+        }
+        Some((_, start)) => *start,
+        None if log.has_live_leader() && log.leader_epoch > last_epoch => log.log_end,
+        None => end,
+    };
+    shared_end.min(end)..end
+}

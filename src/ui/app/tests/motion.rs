@@ -1,0 +1,355 @@
+//! A topic's diagram in motion. Each test gives the widget scenes, and asks for the picture at given times.
+
+use std::collections::BTreeMap;
+
+use egui::{Context, Pos2, RawInput, Rect, Shape, Ui, pos2, vec2};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_query::replicas::ReplicaDisplayRole;
+use klar_widgets::record_card::{CardStyle, RecordCard};
+use klar_widgets::theme;
+use klar_widgets::topic_diagram::scene::{
+    ClientCard, InboxCard, PartitionRow, RowId, SceneCard, SceneClientId, SceneFlag, SceneFlagKind,
+    SceneReplica, SceneText, SceneTone, TopicScene,
+};
+use klar_widgets::topic_diagram::{
+    self, DiagramColumn, DiagramColumns, DiagramHost, DiagramState, MotionMode,
+};
+
+const PARTITION: PartitionIndex = PartitionIndex(0);
+const FRAME_S: f64 = 0.02;
+/// The picture is at rest within 1.5 s, and the next frame finds that.
+const FRAMES_TO_REST: usize = 78;
+const PRODUCERS_WIDTH: f32 = 160.0;
+const CONSUMERS_LEFT: f32 = 1_040.0;
+
+struct NoControls;
+
+impl DiagramHost for NoControls {
+    fn draw_head(
+        &mut self,
+        _: &mut Ui,
+        _: DiagramColumn,
+        _: &mut Rect,
+    ) -> Option<(ClientCard, Rect)> {
+        None
+    }
+
+    fn draw_controls(&mut self, _: &mut Ui, _: &SceneClientId) {}
+}
+
+/// The record at offset 7 has the key `k7` in the log, and `got7` in the inbox.
+fn card(prefix: &str, offset: i64) -> RecordCard {
+    RecordCard::without_record(&format!("{prefix}{offset}"), CardStyle::Solid)
+}
+
+/// A partition with this many records, which every replica has and the group has read and committed.
+fn scene_of(end: i64, replicas: i32) -> TopicScene {
+    let producer = SceneClientId("producer".to_owned());
+    let slot = |offset| SceneCard {
+        producer: Some(producer.clone()),
+        ..SceneCard::of(card("k", offset))
+    };
+    let replica = |id| SceneReplica {
+        broker: BrokerId(id),
+        role: if id == 1 {
+            ReplicaDisplayRole::Leader
+        } else {
+            ReplicaDisplayRole::InSync
+        },
+        end: Some(Offset(end)),
+        diverged: BTreeMap::new(),
+    };
+    let flag = SceneFlag {
+        name: "billing".to_owned(),
+        kind: SceneFlagKind::Committed { can_move: false },
+        offset: Offset(end),
+        detail: None,
+    };
+    let row = PartitionRow {
+        cards: (0..end)
+            .map(|offset| (Offset(offset), slot(offset)))
+            .collect(),
+        replicas: (1..=replicas).map(replica).collect(),
+        high_watermark: Some(Offset(end)),
+        flags: vec![flag],
+        lag: SceneText::new("lag 0", SceneTone::Plain),
+        lag_records: Some(0),
+        ..PartitionRow::new(RowId::Log(PARTITION), Some(0..end))
+    };
+
+    let received = |offset: i64| InboxCard {
+        number: offset as u64,
+        partition: PARTITION,
+        offset: Offset(offset),
+        card: card("got", offset),
+        name: String::new(),
+        mark: None,
+    };
+    let consumer = ClientCard {
+        group: Some("billing".to_owned()),
+        inbox: Some((0..end).map(received).collect()),
+        ..ClientCard::consumer(SceneClientId("consumer".to_owned()), "Consumer 1")
+    };
+    TopicScene {
+        rows: vec![row],
+        producers: vec![ClientCard::producer(producer, "Producer 1")],
+        consumers: vec![consumer],
+        ..TopicScene::default()
+    }
+}
+
+/// The texts of one frame, each with its middle.
+#[derive(Debug, PartialEq)]
+struct DrawnFrame {
+    texts: Vec<(String, Pos2)>,
+    needs_frame: bool,
+}
+
+impl DrawnFrame {
+    fn places_of(&self, text: &str) -> Vec<Pos2> {
+        let found = self.texts.iter().filter(|(drawn, _)| drawn == text);
+        found.map(|(_, at)| *at).collect()
+    }
+
+    fn has(&self, text: &str) -> bool {
+        !self.places_of(text).is_empty()
+    }
+}
+
+struct DiagramFilm {
+    ctx: Context,
+    state: DiagramState,
+    time: f64,
+}
+
+impl DiagramFilm {
+    /// Begins at rest on this scene.
+    fn new(mode: MotionMode, scene: &TopicScene, unfolded: Option<PartitionIndex>) -> DiagramFilm {
+        let ctx = Context::default();
+        theme::install(&ctx);
+        topic_diagram::set_motion_mode(&ctx, mode);
+        let mut film = DiagramFilm {
+            ctx,
+            state: DiagramState::default(),
+            time: 0.0,
+        };
+        film.state.unfold(unfolded);
+        film.play(scene, 3);
+        film
+    }
+
+    fn play(&mut self, scene: &TopicScene, frames: usize) -> Vec<DrawnFrame> {
+        (0..frames).map(|_| self.draw(scene)).collect()
+    }
+
+    fn draw(&mut self, scene: &TopicScene) -> DrawnFrame {
+        self.time += FRAME_S;
+        let screen = Rect::from_min_size(Pos2::ZERO, vec2(1_280.0, 460.0));
+        let input = RawInput {
+            time: Some(self.time),
+            screen_rect: Some(screen),
+            ..RawInput::default()
+        };
+        let columns = DiagramColumns::new(
+            screen,
+            Some(PRODUCERS_WIDTH),
+            Some(screen.right() - CONSUMERS_LEFT),
+        );
+        let mut output = self.ctx.run_ui(input, |ui| {
+            topic_diagram::draw(ui, scene, columns, &mut self.state, &mut NoControls);
+        });
+        output.textures_delta.clear();
+
+        let texts = output
+            .shapes
+            .iter()
+            .filter_map(|clipped| match &clipped.shape {
+                Shape::Text(text) => Some((
+                    text.galley.text().to_owned(),
+                    text.pos + text.galley.size() / 2.0,
+                )),
+                _ => None,
+            });
+        DrawnFrame {
+            texts: texts.collect(),
+            needs_frame: topic_diagram::take_frame_demand(&self.ctx).is_some(),
+        }
+    }
+}
+
+/// The same scene without any motion.
+fn still(scene: &TopicScene, unfolded: Option<PartitionIndex>) -> DrawnFrame {
+    DiagramFilm::new(MotionMode::Still, scene, unfolded).draw(scene)
+}
+
+#[track_caller]
+fn first(frames: &[DrawnFrame], test: impl Fn(&DrawnFrame) -> bool) -> usize {
+    frames.iter().position(test).expect("no frame shows it")
+}
+
+#[test]
+fn a_record_is_written_then_copied_then_fetched_and_then_committed() {
+    let (before, after) = (scene_of(2, 3), scene_of(3, 3));
+    let mut film = DiagramFilm::new(MotionMode::Full, &before, Some(PARTITION));
+    let flag_before = film.draw(&before).places_of("billing");
+    let frames = film.play(&after, FRAMES_TO_REST);
+    let rest = still(&after, Some(PARTITION));
+
+    let [start] = frames[0].places_of("k2")[..] else {
+        panic!("only the flying card exists at first: {:?}", frames[0]);
+    };
+    assert!((start.x - PRODUCERS_WIDTH).abs() < 2.0);
+
+    let slots = rest.places_of("k2");
+    let leader_slot = slots.iter().copied().min_by_key(|at| at.y as i32).unwrap();
+    let written = first(&frames, |frame| {
+        frame.places_of("k2").contains(&leader_slot)
+    });
+    let copying = first(&frames, |frame| frame.places_of("k2").len() > 1);
+    let copied = first(&frames, |frame| frame.places_of("k2") == slots);
+    let readable = first(&frames, |frame| frame.has("high watermark 3"));
+    let fetching = first(&frames, |frame| frame.has("got2"));
+    let fetched = first(&frames, |frame| {
+        frame.places_of("got2") == rest.places_of("got2")
+    });
+    let committing = first(&frames, |frame| frame.places_of("billing") != flag_before);
+    let order = [
+        written, copying, copied, readable, fetching, fetched, committing,
+    ];
+    assert!(
+        order.is_sorted() && written > 0 && fetched > fetching,
+        "{order:?}"
+    );
+
+    // The lag is that of the picture.
+    assert!(frames[..readable].iter().all(|frame| frame.has("lag 0")));
+    assert!(
+        frames[readable..fetched]
+            .iter()
+            .all(|frame| frame.has("lag 1"))
+    );
+    assert_eq!(frames.last(), Some(&rest));
+}
+
+#[test]
+fn a_consumer_that_reports_before_the_leader_waits_for_the_write() {
+    let (before, after) = (scene_of(2, 3), scene_of(3, 3));
+    let early = TopicScene {
+        rows: before.rows.clone(),
+        ..after.clone()
+    };
+    let mut film = DiagramFilm::new(MotionMode::Full, &before, None);
+    assert!(film.play(&early, 10).iter().all(|frame| !frame.has("got2")));
+
+    let frames = film.play(&after, FRAMES_TO_REST);
+    let slot = still(&after, None).places_of("k2");
+    assert!(
+        first(&frames, |frame| frame.places_of("k2") == slot)
+            <= first(&frames, |frame| frame.has("got2"))
+    );
+}
+
+#[test]
+fn the_old_records_of_a_consumer_that_comes_into_view_do_not_fly() {
+    let scene = scene_of(3, 3);
+    let other_group = TopicScene {
+        consumers: Vec::new(),
+        ..scene.clone()
+    };
+    let mut film = DiagramFilm::new(MotionMode::Full, &other_group, None);
+    assert_eq!(film.draw(&scene), still(&scene, None));
+}
+
+#[test]
+fn no_card_jumps_when_a_full_row_grows() {
+    let mut film = DiagramFilm::new(MotionMode::Full, &scene_of(30, 3), None);
+    let mut frames = film.play(&scene_of(30, 3), 1);
+    // The second record comes while the row still slides for the first.
+    frames.extend(film.play(&scene_of(31, 3), 10));
+    frames.extend(film.play(&scene_of(32, 3), FRAMES_TO_REST));
+
+    let path = Vec::from_iter(frames.iter().map(|frame| frame.places_of("k28")[0].x));
+    let distance = path[0] - path[path.len() - 1];
+    assert!(distance > 100.0, "{path:?}");
+    for step in path.windows(2) {
+        assert!(
+            (0.0..distance / 10.0).contains(&(step[0] - step[1])),
+            "{path:?}"
+        );
+    }
+    assert_eq!(frames.last(), Some(&still(&scene_of(32, 3), None)));
+}
+
+#[test]
+fn a_burst_and_a_slow_frame_leave_no_backlog() {
+    let mut film = DiagramFilm::new(MotionMode::Full, &scene_of(2, 3), None);
+    let burst = film.draw(&scene_of(60, 3));
+    assert_eq!(burst, still(&scene_of(60, 3), None));
+
+    let mut film = DiagramFilm::new(MotionMode::Full, &scene_of(2, 3), None);
+    assert!(film.draw(&scene_of(5, 3)).needs_frame);
+    film.time += 1.5;
+    film.draw(&scene_of(5, 3));
+    film.time += 0.5;
+    assert_eq!(film.draw(&scene_of(5, 3)), still(&scene_of(5, 3), None));
+}
+
+#[test]
+fn a_seek_glides_back_at_once() {
+    let before = scene_of(6, 3);
+    let mut after = before.clone();
+    after.rows[0].flags[0].offset = Offset(1);
+    let frames = DiagramFilm::new(MotionMode::Full, &before, None).play(&after, 20);
+
+    let path = Vec::from_iter(frames.iter().map(|frame| frame.places_of("billing")[0].x));
+    assert!(
+        path.is_sorted_by(|earlier, later| earlier >= later),
+        "{path:?}"
+    );
+    assert!(path[0] > path[5] && path[5] > path[19], "{path:?}");
+    assert_eq!(frames.last(), Some(&still(&after, None)));
+}
+
+#[test]
+fn with_reduced_motion_everything_is_in_its_place_at_once() {
+    let after = scene_of(31, 3);
+    let frames =
+        DiagramFilm::new(MotionMode::Reduced, &scene_of(30, 3), None).play(&after, FRAMES_TO_REST);
+    let rest = still(&after, None);
+    assert!(frames.iter().all(|frame| frame.texts == rest.texts));
+    assert!(frames[0].needs_frame, "the highlight must end");
+    assert_eq!(frames.last(), Some(&rest));
+}
+
+#[test]
+fn a_returning_leader_drops_its_lost_record_and_then_catches_up() {
+    let mut down = scene_of(4, 5);
+    let [old, new, ..] = &mut down.rows[0].replicas[..] else {
+        unreachable!()
+    };
+    new.role = ReplicaDisplayRole::Leader;
+    old.role = ReplicaDisplayRole::Offline;
+    let mut back = down.clone();
+    back.rows[0].replicas[0].role = ReplicaDisplayRole::InSync;
+    let old = &mut down.rows[0].replicas[0];
+    old.end = Some(Offset(2));
+    old.diverged.insert(Offset(2), card("lost", 2));
+
+    let mut film = DiagramFilm::new(MotionMode::Full, &down, Some(PARTITION));
+    let dead = film.draw(&down);
+    let counts = ["k1", "k2", "k3", "lost2"].map(|key| dead.places_of(key).len());
+    assert_eq!(counts, [5, 4, 4, 1]);
+    assert!(
+        dead.texts
+            .iter()
+            .all(|(_, at)| Rect::from_min_max(Pos2::ZERO, pos2(1_280.0, 460.0)).contains(*at))
+    );
+
+    let frames = film.play(&back, FRAMES_TO_REST);
+    let dropping = first(&frames, |frame| {
+        frame.places_of("lost2") != dead.places_of("lost2")
+    });
+    let copying = first(&frames, |frame| frame.places_of("k2").len() == 5);
+    assert!(frames[dropping].has("lost2") && dropping < copying);
+    assert_eq!(frames.last(), Some(&still(&back, Some(PARTITION))));
+}

@@ -1,0 +1,250 @@
+//! A row's cards, with their offsets and notes below them. An unfolded row has a line of them for each replica.
+
+use std::collections::BTreeMap;
+
+use egui::{Align2, Rect, Ui, UiBuilder, vec2};
+use klar_base::ids::Offset;
+use klar_query::format;
+use klar_query::replicas::ReplicaDisplayRole;
+
+use super::DiagramPass;
+use super::geometry::StripGeometry;
+use super::replica_lines::{ReplicaRecord, record_at};
+use super::scene::{PartitionRow, RowId, SceneCard, SceneItem, SceneReplica};
+use super::slots::{LogSlot, LogSlots};
+use crate::marks;
+use crate::panels::draw_text;
+use crate::record_card::{CardStyle, RecordCard, paint_outline};
+use crate::theme::{self, ColorTheme, overview as measure, size, space};
+
+/// `unfolding` runs from 0 for a folded row to 1 for an unfolded one.
+pub fn draw(
+    ui: &mut Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    strip: &StripGeometry,
+    unfolding: f32,
+) {
+    // A card that slides in or out must not cover the replicas' names or leave the panel.
+    let clip = strip
+        .cards
+        .expand2(vec2(space::S, f32::INFINITY))
+        .intersect(ui.clip_rect());
+    let id = ui.scope_id().with((row.id, "cards"));
+    let mut cards = ui.new_child(UiBuilder::new().max_rect(strip.cards).scope_id(id));
+    cards.set_clip_rect(clip);
+    let whole = cards.opacity();
+
+    draw_counts(&cards, strip);
+    // While the row slides, it also has the cards that are leaving, and they fade.
+    let mut offsets = BTreeMap::new();
+    for slot in strip.slots.value.values().flat_map(LogSlots::offsets) {
+        offsets
+            .entry(slot)
+            .or_insert_with(|| strip.slots.blend(|slots| f32::from(!slots.hides(slot))));
+    }
+    for (offset, opacity) in offsets {
+        cards.set_opacity(whole * opacity);
+        draw_offset(&cards, pass, row, Offset(offset), strip, unfolding);
+    }
+}
+
+/// Draws the log's start and the folds.
+fn draw_counts(ui: &Ui, strip: &StripGeometry) {
+    for (position, slot) in strip.target().placed() {
+        let rect = strip
+            .slot_rect(position, 1.0, 0.0)
+            .with_max_y(strip.cards.bottom());
+        match slot {
+            LogSlot::Start(start) => {
+                // A bare number would read as a record's offset.
+                let start = format::signed(*start);
+                let shorter = [format!("from {start}"), "start".to_owned()];
+                draw_slot_text(ui, rect, ["starts at", &start], &shorter);
+            }
+            LogSlot::Fold(fold) => {
+                let count = format::signed(fold.end - fold.start);
+                draw_slot_text(ui, rect, [&count, "more"], std::slice::from_ref(&count));
+            }
+            LogSlot::Record(_) | LogSlot::Marker(_) => {}
+        }
+    }
+}
+
+/// Draws an offset's card in every line, and what stands below them.
+fn draw_offset(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    offset: Offset,
+    strip: &StripGeometry,
+    unfolding: f32,
+) {
+    let blank = SceneCard::of(RecordCard::without_record("", CardStyle::Faded));
+    let slot = row.cards.get(&offset).unwrap_or(&blank);
+    let has_landed = row.landed_end.is_none_or(|end| offset < end);
+    let is_thin = slot.card.as_ref().is_some_and(RecordCard::is_marker);
+    if has_landed && !is_thin {
+        let column = strip
+            .card_rect(offset, 0.0)
+            .with_max_y(strip.cards.bottom());
+        draw_lines_below(ui, slot, offset, column, strip);
+    }
+    if unfolding == 0.0 {
+        if has_landed && row.log.as_ref().is_some_and(|log| offset.0 < log.end) {
+            draw_card(
+                ui,
+                pass,
+                row,
+                (offset, slot),
+                None,
+                (strip.card_rect(offset, 0.0), strip),
+            );
+        }
+        return;
+    }
+
+    // The followers' lines come out from under the leader's.
+    let mut lines = Vec::from_iter(row.replicas.iter().enumerate());
+    lines.sort_by_key(|(_, replica)| replica.role == ReplicaDisplayRole::Leader);
+    for (line, replica) in lines {
+        let rect = strip.card_rect(offset, line as f32);
+        match record_at(row, replica, offset) {
+            ReplicaRecord::Shared { is_faded } => draw_card(
+                ui,
+                pass,
+                row,
+                (offset, slot),
+                Some((replica, is_faded)),
+                (rect, strip),
+            ),
+            ReplicaRecord::Diverged(card) => {
+                let id = ui.scope_id().with((replica.broker, offset));
+                let name = format!(
+                    "Lost: only broker {} has this record at offset {offset}",
+                    replica.broker
+                );
+                card.show(ui, id, rect, false, || name.clone())
+                    .on_hover_text(&name);
+            }
+            ReplicaRecord::Missing { is_lost } => marks::paint_missing_slot(ui, rect, is_lost),
+            ReplicaRecord::Nothing => {}
+        }
+    }
+}
+
+/// `replica` is the line's, with whether its broker is down.
+fn draw_card(
+    ui: &Ui,
+    pass: &mut DiagramPass<'_>,
+    row: &PartitionRow,
+    (offset, slot): (Offset, &SceneCard),
+    replica: Option<(&SceneReplica, bool)>,
+    (rect, strip): (Rect, &StripGeometry),
+) {
+    let Some(mut card) = slot.card.clone() else {
+        return;
+    };
+    let number = format::signed(offset.0);
+    if replica.is_some_and(|(_, is_down)| is_down)
+        || row.high_watermark.is_some_and(|mark| offset >= mark)
+    {
+        card = card.with_style(CardStyle::Faded);
+    }
+    if !strip.has_offset_line {
+        card.key = crate::bidi::join_fields(&[&number, &card.key]);
+    }
+
+    let follower = replica
+        .map(|(replica, _)| replica)
+        .filter(|replica| replica.role != ReplicaDisplayRole::Leader);
+    let follower = follower.map(|replica| replica.broker);
+    let name = || {
+        let place = match (row.id, follower) {
+            (RowId::Log(partition), None) => format!("Partition {partition}"),
+            (RowId::Log(partition), Some(broker)) => {
+                format!("Broker {broker}'s copy of partition {partition}")
+            }
+            (RowId::History(partition), _) => format!("Written to partition {partition}"),
+        };
+        format!("{place}, offset {offset}: {} {}", card.key, card.value)
+    };
+    let item = SceneItem::Record(row.id.partition(), offset);
+    let is_selected = pass.scene.selected.as_ref() == Some(&item);
+    let response = card.show(
+        ui,
+        ui.scope_id().with((follower, offset)),
+        rect,
+        is_selected,
+        name,
+    );
+    if response.clicked() {
+        pass.output.clicked = Some(item);
+    }
+
+    if card.is_marker() {
+        response.on_hover_text(format!("{} marker at offset {number}", card.key));
+    }
+    if let Some(tone) = slot.outline {
+        paint_outline(ui, rect, tone.color(ColorTheme::of(ui)));
+    }
+}
+
+/// Draws a card's offset and its note.
+fn draw_lines_below(ui: &Ui, slot: &SceneCard, offset: Offset, card: Rect, strip: &StripGeometry) {
+    let theme = ColorTheme::of(ui);
+    let offsets_bottom = card.center_bottom() + vec2(0.0, measure::OFFSET_LINE);
+    if strip.has_offset_line {
+        let ink = slot.outline.unwrap_or_default().color(theme);
+        let galley = crate::elided(
+            ui,
+            &format::signed(offset.0),
+            theme::mono_small(),
+            ink,
+            card.width(),
+        );
+        let place = Align2::CENTER_BOTTOM
+            .anchor_size(offsets_bottom + vec2(0.0, size::LINE), galley.size());
+        ui.painter().galley(place.min.round(), galley, ink);
+    }
+
+    if strip.has_note_line && !slot.note.wordings.is_empty() {
+        let (font, ink) = (theme::small(), slot.note.tone.color(theme));
+        let fitting =
+            crate::first_that_fits(ui, &slot.note.wordings, font.clone(), ink, strip.pitch);
+        draw_text(
+            ui,
+            offsets_bottom,
+            Align2::CENTER_TOP,
+            fitting.text(),
+            (font, ink),
+            strip.pitch,
+        );
+    }
+}
+
+/// Draws two words in a slot, on one line or two. If neither fits, it takes the first of `shorter` that does.
+fn draw_slot_text(ui: &Ui, rect: Rect, words: [&str; 2], shorter: &[String]) {
+    let style = (theme::small(), ColorTheme::of(ui).muted);
+    let mut variants = vec![words.join(" ")];
+    variants.extend_from_slice(shorter);
+    let line = crate::first_that_fits(ui, &variants, style.0.clone(), style.1, rect.width());
+    if line.text() == variants[0] || rect.height() < 2.0 * measure::NOTE_LINE {
+        draw_text(
+            ui,
+            rect.center(),
+            Align2::CENTER_CENTER,
+            line.text(),
+            style,
+            rect.width(),
+        );
+        return;
+    }
+
+    for (word, align) in words
+        .into_iter()
+        .zip([Align2::CENTER_BOTTOM, Align2::CENTER_TOP])
+    {
+        draw_text(ui, rect.center(), align, word, style.clone(), rect.width());
+    }
+}

@@ -1,0 +1,209 @@
+//! The diagram's clock, and what it remembers of the last frames in order to glide from there.
+//!
+//! Everything is found by its id in the scene. Something that was not drawn in the last frame appears in its place.
+
+use std::collections::BTreeMap;
+
+use egui::{Context, Id, IdMap, Rect};
+
+use super::easing::EasedValue;
+use super::scene::{RowId, SceneClientId};
+use super::slots::LogSlots;
+
+/// How long each kind of movement waits and takes, in seconds.
+pub const SLIDE: [f64; 2] = [0.0, 0.4];
+pub const GLIDE: [f64; 2] = [0.0, 0.3];
+pub const NEW_LEADER: [f64; 2] = [0.0, 0.5];
+/// A wire follows once the leader's square, or the member's card, is well on its way.
+pub const SWING: [f64; 2] = [0.25, 0.5];
+/// With reduced motion, whatever has changed stands out for this long.
+pub const HIGHLIGHT: [f64; 2] = [0.0, 0.6];
+/// Beyond this many, forgotten wires appear at their new owners without a swing.
+const MAX_REMEMBERED_WIRES: usize = 512;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum MotionMode {
+    /// Every scene is drawn as it is, as for an image.
+    #[default]
+    Still,
+    /// A short highlight replaces every movement.
+    Reduced,
+    Full,
+}
+
+/// Why a diagram needs another frame, the least urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum FrameDemand {
+    /// A highlight or a wait will end.
+    #[default]
+    Slow,
+    Gliding,
+    Flying,
+}
+
+/// Sets the mode of all diagrams in this context. Until then they are still.
+pub fn set_motion_mode(ctx: &Context, mode: MotionMode) {
+    ctx.data_mut(|data| data.insert_temp(Id::NULL, mode));
+}
+
+pub fn motion_mode(ctx: &Context) -> MotionMode {
+    ctx.data(|data| data.get_temp(Id::NULL)).unwrap_or_default()
+}
+
+/// What the diagrams of this frame need. They request no frame themselves, because the window knows what one costs.
+pub fn take_frame_demand(ctx: &Context) -> Option<FrameDemand> {
+    ctx.data_mut(|data| data.remove_temp(Id::NULL))
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct DiagramMotion {
+    pub now: f64,
+    pub mode: MotionMode,
+    /// Whether records arrive faster than the eye can follow, so that rows and marks just update.
+    pub is_rushed: bool,
+    demand: Option<FrameDemand>,
+    /// The pass and the area in which the diagram was last drawn.
+    last_drawn: Option<(u64, Rect)>,
+    values: [IdMap<EasedValue<f64>>; 2],
+    slots: [BTreeMap<RowId, EasedValue<LogSlots>>; 2],
+    /// In an eager rebalance, a wire is gone for a while, so these outlast their frame.
+    wire_owners: IdMap<EasedValue<SceneClientId>>,
+}
+
+impl DiagramMotion {
+    /// Returns false if the diagram was hidden before this frame, so that what has changed since is not animated.
+    pub fn begin_frame(&mut self, ctx: &Context, area: Rect) -> bool {
+        let pass = ctx.cumulative_pass_nr();
+        let last = self.last_drawn.replace((pass, area));
+        let was_visible = last.is_some_and(|(last_pass, _)| last_pass + 1 == pass);
+        self.now = ctx.input(|input| input.time);
+        self.mode = motion_mode(ctx);
+
+        // The first of each pair has the last frame's entries, which move to the second as they are drawn.
+        self.values = [std::mem::take(&mut self.values[1]), IdMap::default()];
+        self.slots = [std::mem::take(&mut self.slots[1]), BTreeMap::new()];
+        if !was_visible || last.is_some_and(|(_, last_area)| last_area != area) {
+            self.values[0].clear();
+            self.slots[0].clear();
+        }
+        if !was_visible || self.wire_owners.len() > MAX_REMEMBERED_WIRES {
+            self.wire_owners.clear();
+        }
+        was_visible
+    }
+
+    pub fn end_frame(&mut self, ctx: &Context) {
+        if let Some(demand) = self.demand.take().max(take_frame_demand(ctx)) {
+            ctx.data_mut(|data| data.insert_temp(Id::NULL, demand));
+        }
+    }
+
+    pub fn demand_frame(&mut self, demand: FrameDemand) {
+        self.demand = self.demand.max(Some(demand));
+    }
+
+    fn advance<T: PartialEq + Clone>(
+        &mut self,
+        last: Option<EasedValue<T>>,
+        target: T,
+        timing: [f64; 2],
+    ) -> Glide<T> {
+        let mut value = last.unwrap_or_else(|| EasedValue::new(target.clone()));
+        let (timing, demand) = match self.mode {
+            MotionMode::Still => ([0.0; 2], FrameDemand::Slow),
+            MotionMode::Reduced => (HIGHLIGHT, FrameDemand::Slow),
+            MotionMode::Full => (timing, FrameDemand::Gliding),
+        };
+        value.set(target, self.now, timing);
+        if value.is_moving() {
+            self.demand_frame(demand);
+        }
+
+        // At the end of time, every change has arrived.
+        let now = if self.mode == MotionMode::Full {
+            self.now
+        } else {
+            f64::INFINITY
+        };
+        Glide { value, now }
+    }
+
+    /// Follows a number, such as an offset or a distance from the top.
+    pub fn glide(&mut self, id: Id, target: f64, timing: [f64; 2]) -> Glide<f64> {
+        let last = self.values[0].remove(&id);
+        let glide = self.advance(last, target, timing);
+        self.values[1].insert(id, glide.value.clone());
+        glide
+    }
+
+    /// Like [`Self::glide`], for a length in points.
+    pub fn glide_length(&mut self, id: Id, target: f32) -> f32 {
+        self.glide(id, target.into(), SLIDE)
+            .blend(|length| *length as f32)
+    }
+
+    /// Like [`Self::glide`], for a mark that moves with the records.
+    pub fn glide_offset(&mut self, id: Id, offset: i64) -> Glide<f64> {
+        if self.is_rushed {
+            self.values[0].remove(&id);
+        }
+        self.glide(id, offset as f64, GLIDE)
+    }
+
+    /// Makes something appear at its next target without gliding there.
+    pub fn forget(&mut self, id: Id) {
+        self.values[0].remove(&id);
+    }
+
+    pub fn last_target(&self, id: Id) -> Option<f64> {
+        self.values[0].get(&id).map(|value| *value.target())
+    }
+
+    pub fn slide(&mut self, row: RowId, slots: LogSlots) -> Glide<LogSlots> {
+        let last = self.slots[0].remove(&row);
+        let slides = self.mode == MotionMode::Full && !self.is_rushed;
+        let glide = self.advance(if slides { last } else { None }, slots, SLIDE);
+        self.slots[1].insert(row, glide.value.clone());
+        glide
+    }
+
+    pub fn last_slots(&self, row: RowId) -> Option<&LogSlots> {
+        self.slots[0].get(&row).map(EasedValue::target)
+    }
+
+    pub fn swing(&mut self, wire: Id, owner: &SceneClientId) -> Glide<SceneClientId> {
+        let last = self.wire_owners.remove(&wire);
+        let glide = self.advance(last, owner.clone(), SWING);
+        self.wire_owners.insert(wire, glide.value.clone());
+        glide
+    }
+}
+
+/// A value on its way, at the time of this frame.
+#[derive(Debug, Clone)]
+pub struct Glide<T> {
+    pub value: EasedValue<T>,
+    now: f64,
+}
+
+impl<T: PartialEq> Glide<T> {
+    pub fn at_rest(value: T) -> Glide<T> {
+        Glide {
+            value: EasedValue::new(value),
+            now: f64::INFINITY,
+        }
+    }
+
+    pub fn blend(&self, measure: impl Fn(&T) -> f32) -> f32 {
+        if self.now.is_finite() {
+            self.value.blend(self.now, measure)
+        } else {
+            measure(self.value.target())
+        }
+    }
+
+    /// Whether it has jumped instead of gliding, and should stand out.
+    pub fn is_highlighted(&self) -> bool {
+        self.now.is_infinite() && self.value.is_moving()
+    }
+}
