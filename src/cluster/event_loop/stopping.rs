@@ -73,7 +73,9 @@ impl QuestionAtStop {
         tokio::task::spawn_local(async move {
             let result = timeout(PUT_BACK_TIMEOUT, put_back(&dir, &requests, &next_command)).await;
             if let Err(why) = result.unwrap_or_else(|_| Err("It took too long.".to_owned())) {
-                tracing::warn!("\"{title}\" was not put back. {why} The next window offers that.");
+                tracing::warn!(
+                    "\"{title}\" was not put back. {why} The next window offers to put it back."
+                );
             }
 
             // This fails only if the last broker has crashed, which ends the cluster too.

@@ -390,6 +390,34 @@ fn the_frozen_question_is_read() {
 }
 
 #[test]
+fn a_stored_question_expires_with_its_topic_and_its_group() {
+    let presenter = Presenter::start(3, CARS);
+    let mut now = eventually("a group on ready brokers", || {
+        let now = presenter.source.latest();
+        let is_ready = is_healthy(&now) && now.controller.is_some() && !now.groups.is_empty();
+        is_ready.then(|| ClusterSnapshot::clone(&now))
+    });
+
+    // This cluster does not have the topic of the frozen question.
+    let frozen = include_str!("../../../tests/released/what-if-1/what-if.json");
+    let mut fields: serde_json::Value = serde_json::from_str(frozen).unwrap();
+    let group = now.groups[0].group.clone();
+    fields["new_group"] = group.as_str().into();
+    let stored: StoredQuestion = serde_json::from_value(fields).unwrap();
+    assert_eq!(
+        stored.remaining_changes(&now),
+        [format!("the group {group}")]
+    );
+    assert!(!stored.has_left_nothing(&now));
+
+    now.groups.clear();
+    assert!(stored.has_left_nothing(&now));
+
+    now.brokers[0].registration.as_mut().unwrap().fenced = true;
+    assert!(!stored.has_left_nothing(&now));
+}
+
+#[test]
 fn every_question_is_answered_and_put_back() {
     let mut presenter = Presenter::start(3, CARS);
     for question in WhatIfQuestion::ALL {

@@ -174,7 +174,7 @@ impl StoredQuestion {
             .map_or(&[][..], |topic| &topic.partitions);
         let mut pairs = self.partitions.iter().zip(partitions);
         if pairs.any(|(was, is)| was.replicas != target_replicas(is)) {
-            changes.push(format!("the replicas of {} changed", self.topic));
+            changes.push(format!("moved replicas of {}", self.topic));
         }
 
         let added = self.added_brokers.iter().copied();
@@ -182,14 +182,20 @@ impl StoredQuestion {
         if !added.is_empty() {
             changes.push(format!("{} added", named_brokers(&added)));
         }
+
+        if let Some(group) = &self.new_group
+            && now.group(group).is_some()
+        {
+            changes.push(format!("the group {group}"));
+        }
         changes
     }
 
-    /// Whether nothing remains for certain. A missing topic proves nothing, because the brokers may still be loading it.
+    /// Whether nothing remains for certain. A missing topic counts as deleted only once every broker is unfenced, and so
+    /// has loaded the metadata.
     pub fn has_left_nothing(&self, now: &ClusterSnapshot) -> bool {
         now.controller.is_some()
             && now.brokers.iter().all(|broker| broker.is_in_use())
-            && self.topic_in(now).is_some()
             && self.remaining_changes(now).is_empty()
     }
 

@@ -1,9 +1,11 @@
 //! The *What if…* menu: its offers, its card below the diagram, and where it is unavailable.
 
 use egui_kittest::kittest::Queryable;
+use klar_app::components::what_if::state::WhatIfState;
 use klar_app::context::state::ViewKey;
 use klar_app::features::lessons;
 use klar_app::features::lessons::state::begin_lesson;
+use klar_lessons::WhatIfQuestion;
 use klar_model::Command;
 use klar_query::scenes::SCENES;
 use klar_source::SnapshotSource as _;
@@ -97,6 +99,10 @@ fn shows_overview(live: &mut LiveWindow) -> bool {
     live.window.state_mut().state_mut().shows_overview()
 }
 
+fn what_if(live: &mut LiveWindow) -> &mut WhatIfState {
+    live.window.state_mut().state_mut().features.get_mut()
+}
+
 fn look_at(live: &mut LiveWindow, topic: &str) {
     live.window.state_mut().state_mut().open_overview(topic);
     live.window.run_steps(2);
@@ -180,6 +186,26 @@ fn a_topic_with_one_replica_gets_answers_that_are_true_of_it() {
 
 #[test]
 fn after_a_kill_the_next_window_offers_to_put_the_question_back() {
+    interrupt_and_put_back(|live| click(live, "Put it back"));
+}
+
+#[test]
+fn a_new_question_offers_to_put_the_interrupted_one_back_and_then_goes_on() {
+    interrupt_and_put_back(|live| {
+        ask_during_interruption(live);
+        assert_eq!(what_if(live).offer(), Some("Put it back"));
+        what_if(live).accept_offer();
+        live.wait_for_text("They stay for good");
+    });
+}
+
+fn ask_during_interruption(live: &mut LiveWindow) {
+    what_if(live).ask(WhatIfQuestion::MorePartitions, Some("payroll".to_owned()));
+    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
+    live.wait_for_text("begins once the interrupted one is put back or kept");
+}
+
+fn interrupt_and_put_back(put_back: impl FnOnce(&mut LiveWindow)) {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("what-if.json");
     let start = || {
@@ -217,12 +243,16 @@ fn after_a_kill_the_next_window_offers_to_put_the_question_back() {
     // Without an answer, the offer outlasts the next stop.
     let offer = "was interrupted. It has left min.insync.replicas of payroll at 3.";
     let mut live = start();
+
+    // Nor does a new question answer it, even one that is asked before the brokers are ready.
+    ask_during_interruption(&mut live);
     live.wait_for_text(offer);
+    assert_eq!(min_isr(&live.source.latest()), Some(3));
     live.close();
 
     let mut live = start();
     live.wait_for_text(offer);
-    click(&mut live, "Put it back");
+    put_back(&mut live);
     live.wait_until("the old setting", |now| min_isr(now) == Some(2));
     live.wait_for_window("the file is removed", |_| !file.exists());
     assert!(!shows(&live.window, offer));

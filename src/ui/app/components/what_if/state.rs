@@ -16,6 +16,7 @@ use klar_query::internal_topics;
 use klar_query::replicas::brokers_text;
 use klar_query::scenes::{self, SCENES};
 
+use super::actions::PUT_BACK;
 use super::file::QuestionFile;
 use crate::components::diagram_subject::{DiagramSubject, show_topic};
 use crate::components::stall::{LessonStall, StallRemedy};
@@ -114,7 +115,6 @@ impl WhatIfState {
     /// Asks a question, once the running one has been put back.
     pub fn ask(&mut self, question: WhatIfQuestion, topic: Option<String>) {
         self.put_back();
-        self.put_interrupted_back();
         self.chosen = Some(ChosenQuestion {
             question,
             topic,
@@ -160,9 +160,13 @@ impl WhatIfState {
         };
     }
 
+    fn interrupted(&self) -> Option<&StoredQuestion> {
+        self.file.as_ref()?.interrupted.as_ref()
+    }
+
     /// Says what a question has left that klar could not put back before it ended.
     pub fn interruption(&self, snapshot: &ClusterSnapshot) -> Option<String> {
-        let stored = self.file.as_ref()?.interrupted.as_ref()?;
+        let stored = self.interrupted()?;
         let changes = stored.remaining_changes(snapshot);
         (!changes.is_empty()).then(|| {
             format!(
@@ -200,6 +204,22 @@ impl WhatIfState {
         }
     }
 
+    /// Whether the chosen question waits for the user's decision on what an interrupted one has left.
+    fn waits_for_decision(&mut self, snapshot: &ClusterSnapshot) -> bool {
+        let has_changes = self.interruption(snapshot).is_some();
+        let Some(chosen) = self.chosen.as_mut().filter(|_| has_changes) else {
+            return false;
+        };
+
+        let sentence = "This question begins once the interrupted one is put back or kept.";
+        if chosen.accepted.take().as_deref() == Some(sentence) {
+            self.resumes_interrupted = true;
+        } else {
+            chosen.obstacle = Some(WhatIfObstacle::new(sentence, Some(PUT_BACK)));
+        }
+        true
+    }
+
     /// Begins the chosen question if nothing is in its way.
     fn begin_chosen(
         &mut self,
@@ -207,6 +227,10 @@ impl WhatIfState {
         snapshot: &Arc<ClusterSnapshot>,
         send: SendCommand<'_>,
     ) {
+        if self.waits_for_decision(snapshot) {
+            return;
+        }
+        let has_interrupted = self.interrupted().is_some();
         let Some(chosen) = &mut self.chosen else {
             return;
         };
@@ -238,6 +262,13 @@ impl WhatIfState {
                 }
             }
             chosen.obstacle = Some(obstacle);
+            return;
+        }
+
+        // A new question would overwrite the file before klar knows what the interrupted one has left.
+        if has_interrupted {
+            let sentence = "The question begins once all brokers are ready.";
+            chosen.obstacle = Some(WhatIfObstacle::new(sentence, None));
             return;
         }
 
@@ -420,11 +451,13 @@ fn follow_interrupted(state: &mut UiState, snapshot: &ClusterSnapshot) {
     if !std::mem::take(&mut what_if.resumes_interrupted) {
         return;
     }
-    let Some(stored) = what_if.take_interrupted_if(|_| true) else {
+    // No changes are visible while the brokers load the topic, so the question has to stay.
+    let has_changes = |stored: &mut StoredQuestion| !stored.remaining_changes(snapshot).is_empty();
+    let Some(stored) = what_if.take_interrupted_if(has_changes) else {
         return;
     };
-    if stored.remaining_changes(snapshot).is_empty() {
-        return;
+    if let Some(chosen) = &mut what_if.chosen {
+        chosen.obstacle = None;
     }
 
     let question = stored.question();
