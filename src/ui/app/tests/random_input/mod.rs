@@ -12,6 +12,7 @@ mod session;
 
 use std::collections::BTreeMap;
 use std::env;
+use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -22,8 +23,8 @@ use self::session::InputSession;
 
 const FIXED_SEEDS: u64 = 16;
 const STEPS_PER_SEED: usize = 70;
-/// How many more times a fixed seed must fail in the same way.
-const REPEATS: usize = 2;
+/// How often the steps of a fixed seed are replayed to see its fault again.
+const MAX_REPLAYS: usize = 2;
 const MAX_SHRINK_TIME: Duration = Duration::from_secs(90);
 
 /// One thing that a user does. It names its control, so it keeps its meaning when other steps are removed.
@@ -144,8 +145,9 @@ fn shrink_run(original: FailedRun) -> FailedRun {
     FailedRun { steps, ..original }
 }
 
-fn fails_every_time(first: &FailedRun) -> bool {
-    (0..REPEATS).all(|_| explore(first.seed).is_some_and(|run| run.fault.kind == first.fault.kind))
+fn fails_again(first: &FailedRun) -> bool {
+    let mut failures = (0..MAX_REPLAYS).filter_map(|_| replay(first.seed, &first.steps));
+    failures.any(|run| run.fault.kind == first.fault.kind)
 }
 
 fn number_in(variable: &str) -> Option<u64> {
@@ -172,10 +174,13 @@ fn no_input_breaks_the_window() {
         };
 
         println!("{}", failed.describe());
-        // The cluster's timing can lead a seed elsewhere. What it finds there is no verdict on the change under test.
-        if from.is_some() || fails_every_time(&failed) {
+        // A fault that depends on the cluster's timing is no verdict on the change under test.
+        if from.is_some() || fails_again(&failed) {
             let kind = failed.fault.kind.clone();
             first_of_kind.entry(kind).or_insert(failed);
+        } else {
+            // The test runner hides what a passing test prints with `eprintln!`.
+            writeln!(io::stderr(), "did not repeat: {}", failed.describe()).unwrap();
         }
     }
 
