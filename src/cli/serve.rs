@@ -160,6 +160,7 @@ pub fn start_on(
     let mut request = options.start_request()?;
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
+    klar_cluster::discovery::allow_entries_in_home();
     let cluster = Cluster::start_with(request.config, ports, &request.extras)?;
     // A program that reads the ready line may stop klar at once, so the signal handlers are installed first.
     cluster.stop_on_signals();

@@ -5,11 +5,12 @@
 //! There are two files because Windows lets no other process read a locked one.
 //!
 //! The list is in `/tmp`, where test runners and older releases find it too. macOS deletes files there after three days,
-//! so a cluster that keeps its data has a second entry in the user's own directory.
+//! so a cluster that the program runs on lasting data has a second entry in the user's own directory.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use klar_os::{make_private_dir, open_regular, owner, read_regular, with_path};
@@ -22,6 +23,14 @@ use crate::entropy;
 const PARENT_VARIABLE: &str = "KLAR_DISCOVERY_DIR";
 const MAX_ENTRIES: usize = 4096;
 const MAX_ENTRY_BYTES: usize = 64 * 1024;
+
+static MAY_REGISTER_IN_HOME: AtomicBool = AtomicBool::new(false);
+
+/// Lets the clusters of this process add their second entry. A program that embeds klar leaves the user's home alone.
+#[doc(hidden)]
+pub fn allow_entries_in_home() {
+    MAY_REGISTER_IN_HOME.store(true, Ordering::Relaxed);
+}
 
 /// A cluster of this user that is running on this machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,7 +104,11 @@ impl DiscoveryEntry {
             .inspect_err(|error| tracing::info!("`klar attach` cannot list this cluster: {error}"));
         let mut entries = Vec::from_iter(temporary);
 
-        if keeps_data && let Some(dir) = lasting_dir() {
+        if keeps_data
+            && MAY_REGISTER_IN_HOME.load(Ordering::Relaxed)
+            && !is_temporary(data_dir)
+            && let Some(dir) = lasting_dir()
+        {
             // A container often has no home that it may write to.
             let lasting = make_private_dir(&dir)
                 .and_then(|()| DiscoveryEntry::create(&dir, &listed))
@@ -128,6 +141,14 @@ fn remove_entry(path: &Path) {
     // Another reader may have removed the files already.
     let _ = fs::remove_file(path.with_extension("lock"));
     let _ = fs::remove_file(path);
+}
+
+/// Such a data directory, which is what tests use, lasts no longer than the first entry.
+fn is_temporary(data_dir: &Path) -> bool {
+    match (data_dir.canonicalize(), std::env::temp_dir().canonicalize()) {
+        (Ok(data_dir), Ok(temporary)) => data_dir.starts_with(temporary),
+        _ => false,
+    }
 }
 
 /// The list that no system cleans.

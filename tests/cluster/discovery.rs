@@ -61,6 +61,8 @@ fn a_cluster_is_listed_once_and_outlasts_the_cleaning_of_temporary_files() {
     let home = fresh_dir();
     let home = home.path();
     let mut command = isolated(home, "serve --port 0 --brokers 1 --data-dir");
+    let temporary = fresh_dir();
+    command.env("TMPDIR", temporary.path());
     let mut klar = Klar::from_command(command.arg(home.join("shop")));
     let using = format!("klar: using --data-dir {}", klar.ready.data_dir);
     assert!(ctl(home, "topics list", 0).starts_with(&using));
@@ -73,6 +75,16 @@ fn a_cluster_is_listed_once_and_outlasts_the_cleaning_of_temporary_files() {
     let outsider = outsider.env("KLAR_DISCOVERY_DIR", elsewhere.path());
     assert_eq!(outsider.output().unwrap().status.code(), Some(1));
     assert!(klar.terminate().success());
+}
+
+#[test]
+fn a_cluster_on_temporary_data_leaves_the_home_alone() {
+    let [home, temporary] = [fresh_dir(), fresh_dir()];
+    let mut command = isolated(home.path(), "serve --port 0 --brokers 1 --data-dir");
+    command.envs(["TMPDIR", "KLAR_DISCOVERY_DIR"].map(|name| (name, temporary.path())));
+    let mut klar = Klar::from_command(command.arg(temporary.path().join("shop")));
+    assert!(klar.terminate().success());
+    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 0);
 }
 
 #[test]
