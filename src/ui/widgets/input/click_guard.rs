@@ -23,6 +23,8 @@ const GUARD_S: f64 = 1.0;
 const DOUBLE_CLICK_RADIUS: f32 = 8.0;
 /// A press that has moved this many points is no click for egui.
 const CANCEL_DISTANCE: f32 = 1_000.0;
+/// In a button's name, the number after one of these words says what the button acts on.
+const NUMBERED_TARGETS: [&str; 3] = ["broker", "partition", "rule"];
 
 /// An egui plugin that drops a press if it would hit a different widget than the click just before it.
 #[derive(Default)]
@@ -49,12 +51,15 @@ impl ButtonName {
         let mut whole = DefaultHasher::new();
         name.hash(&mut whole);
 
-        // Details follow a comma or a dot. A broker's number is no figure, but says what the button acts on.
+        // Details follow a comma or a dot. The number of a target is no figure.
         let mut meaning = DefaultHasher::new();
         let mut previous = "";
         for word in name.split(' ').take_while(|word| *word != "·") {
             let is_figure = word.starts_with(|first: char| first.is_ascii_digit());
-            if !is_figure || previous == "broker" {
+            let is_target = NUMBERED_TARGETS
+                .iter()
+                .any(|noun| previous.eq_ignore_ascii_case(noun));
+            if !is_figure || is_target {
                 word.hash(&mut meaning);
             }
             if word.ends_with(',') {
@@ -345,6 +350,11 @@ mod tests {
         for (before, after, is_same) in [
             ("Restart broker 2", "Kill broker 2", false),
             ("Undo: Restart broker 1", "Undo: Restart broker 2", false),
+            ("Broker 1, 3 leaders", "Broker 2, 3 leaders", false),
+            ("Broker 1, 3 leaders", "Broker 1, 4 leaders", true),
+            ("Remove rule 1", "Remove rule 2", false),
+            ("partition 0", "partition 1", false),
+            ("Partition 0 · lag 7", "Partition 0 · lag 8", true),
             ("Pause time", "Resume time", false),
             ("orders, 3, 999", "payments, 3, 999", false),
             ("orders, 3, 999, 1 s ago", "orders, 3, 1,000, now", true),
