@@ -314,7 +314,21 @@ fn first_keys(batch: &ObservedBatch<'_>) -> Vec<Vec<u8>> {
 
 fn key_text(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
-        Ok(text) if text.len() <= MAX_QUOTED_KEY_BYTES => format!("the key \"{}\"", one_line(text)),
+        Ok(text) if text.len() <= MAX_QUOTED_KEY_BYTES => {
+            // This comes first, because `one_line` adds backslashes of its own.
+            let quoted = text.replace('\\', r"\\").replace('"', r#"\""#);
+            format!("the key \"{}\"", one_line(&quoted))
+        }
         _ => format!("a key of {}", pluralize(key.len() as u64, "byte")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::key_text;
+
+    #[test]
+    fn a_quoted_key_is_unambiguous() {
+        assert_eq!(key_text(b"a\"b\\n\n"), r#"the key "a\"b\\n\n""#);
     }
 }

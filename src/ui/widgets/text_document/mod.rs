@@ -181,6 +181,21 @@ impl TextDocument {
     }
 }
 
+/// False for an unassigned code point, a noncharacter, and a combining mark that has nothing to combine with.
+fn has_glyph(character: char, previous: Option<char>) -> bool {
+    if character.escape_debug().len() == 1 {
+        return true;
+    }
+
+    // A keycap follows the emoji selector.
+    let has_base = previous.is_some_and(|base| {
+        let is_symbol = !base.is_ascii() && !base.is_whitespace() && !is_hidden(base);
+        base.is_ascii_alphanumeric() || is_symbol || base == '\u{fe0f}'
+    });
+    // In a string, `escape_debug` keeps a mark that does not come first.
+    has_base && format!("a{character}").escape_debug().count() == 2
+}
+
 /// Turns `\u00f8` into `ø`, since Python and PHP escape everything beyond ASCII. Invisible characters stay escaped.
 fn unescape_visible_characters(json: &str) -> String {
     const ESCAPE_BYTES: usize = r"\u0000".len();
@@ -188,21 +203,32 @@ fn unescape_visible_characters(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     let mut invisible = Vec::new();
     let mut rest = json;
+    // Where the last escape that stays ends in `text`.
+    let mut escape_end = 0;
     while let Some(at) = rest.find('\\') {
         let units = [at, at + ESCAPE_BYTES].into_iter().map_while(|start| {
             let digits = rest.get(start..start + ESCAPE_BYTES)?.strip_prefix(r"\u")?;
             u16::from_str_radix(digits, 16).ok()
         });
+        text.push_str(&rest[..at]);
+        let previous = text
+            .get(escape_end..)
+            .and_then(|plain| plain.chars().next_back());
         let character = char::decode_utf16(units)
             .next()
             .and_then(Result::ok)
-            .filter(|character| !character.is_ascii() && !character.is_whitespace());
+            .filter(|character| !character.is_ascii() && !character.is_whitespace())
+            .filter(|character| is_hidden(*character) || has_glyph(*character, previous));
 
         // In valid JSON, an ASCII character follows each backslash.
         let (kept, next) = character.map_or((at + 2, at + 2), |character| {
             (at, at + character.len_utf16() * ESCAPE_BYTES)
         });
-        text.push_str(&rest[..kept]);
+        text.push_str(&rest[at..kept]);
+        if character.is_none() {
+            let is_unicode = rest[at..].starts_with(r"\u");
+            escape_end = text.len() + if is_unicode { ESCAPE_BYTES - 2 } else { 0 };
+        }
         if let Some(hidden) = character.filter(|character| is_hidden(*character)) {
             invisible.push((text.len()..text.len() + hidden.len_utf8(), &rest[at..next]));
         }

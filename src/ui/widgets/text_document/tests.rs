@@ -164,6 +164,8 @@ fn only_visible_characters_of_json_are_unescaped() {
 
     for kept in [
         r#""\\u00f8 \u0022\n\u00a0\u202e\ud83d é\\""#,
+        r#""a\uffff a\ufdd0 a\u0378""#,
+        r#""\u0301 \u0301\n\u0301\u0022\u0301\u200b\u0301""#,
         r"no JSON \u00f8\",
     ] {
         assert_eq!(TextDocument::json(kept).text(), kept);
