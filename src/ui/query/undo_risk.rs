@@ -107,8 +107,11 @@ fn writing_transfer(
     }
 
     // A resend lists only its source, so its target is among the topics that klar's own connections have written to.
-    let own = snapshot.connections.iter().filter(|one| one.own);
-    let mut written = own.flat_map(|one| &one.contact.activity.produced);
+    let own = snapshot
+        .connections
+        .iter()
+        .filter(|connection| connection.own);
+    let mut written = own.flat_map(|connection| &connection.contact.activity.produced);
     let is_target = written.any(|used| topics.iter().any(|topic| **topic == *used.topic));
     is_target.then(|| format!("klar's resend from {}", transfer.topic))
 }
