@@ -6,7 +6,7 @@ use klar_query::format;
 
 use super::DiagramPass;
 use super::geometry::StripGeometry;
-use super::motion::{FrameDemand, Glide, MotionMode};
+use super::motion::{FrameDemand, GlidingValue, MotionMode};
 use super::scene::{PartitionRow, RowId, SceneFlag, SceneFlagKind, SceneItem};
 use super::slots::LogSlots;
 use crate::marks::flag_drag::{FlagInput, FlagMove, FlagTrack, explain_flag};
@@ -84,7 +84,7 @@ fn glide_of(
     row: &PartitionRow,
     flag: &SceneFlag,
     moving: Option<FlagMove>,
-) -> Glide<f64> {
+) -> GlidingValue<f64> {
     let (id, motion) = (flag_id(ui, row, flag), &mut pass.state.motion);
     let moving = moving.filter(|_| flag.kind == SceneFlagKind::Committed { can_move: true });
     if moving.is_some() {
@@ -124,7 +124,7 @@ fn detail_of(flag: &SceneFlag, offset: Offset) -> String {
 /// Puts a label right of its pole. Near the end of the row the pole moves along the label, which would jump if it changed sides.
 fn place_on_line<'a>(
     ui: &Ui,
-    (flag, glide): (&'a SceneFlag, &Glide<f64>),
+    (flag, glide): (&'a SceneFlag, &GlidingValue<f64>),
     line: usize,
     strip: &StripGeometry,
     moving: Option<FlagMove>,
@@ -176,7 +176,7 @@ fn place_on_line<'a>(
 /// Puts a label beside its pole, or beside a label of the same offset. Anywhere else, it would name another offset.
 fn place_in_free_room<'a>(
     ui: &Ui,
-    (flag, glide): (&'a SceneFlag, &Glide<f64>),
+    (flag, glide): (&'a SceneFlag, &GlidingValue<f64>),
     strip: &StripGeometry,
     others: &[PlacedFlag<'_>],
 ) -> PlacedFlag<'a> {

@@ -3,12 +3,12 @@
 use egui::Rect;
 use klar_base::ids::Offset;
 
-use super::motion::Glide;
+use super::motion::GlidingValue;
 use super::slots::LogSlots;
 use crate::theme::space;
 
 pub struct StripGeometry {
-    pub slots: Glide<LogSlots>,
+    pub slots: GlidingValue<LogSlots>,
     pub capacity: usize,
     /// The cards of all lines.
     pub cards: Rect,
@@ -71,7 +71,7 @@ impl StripGeometry {
     }
 
     /// Where a mark is on its way from one offset to another.
-    pub fn gliding_x(&self, offset: &Glide<f64>) -> f32 {
+    pub fn gliding_x(&self, offset: &GlidingValue<f64>) -> f32 {
         offset
             .blend(|offset| self.pole_x(Offset(*offset as i64)))
             .round()

@@ -107,7 +107,7 @@ impl DiagramMotion {
         last: Option<EasedValue<T>>,
         target: T,
         timing: [f64; 2],
-    ) -> Glide<T> {
+    ) -> GlidingValue<T> {
         let mut value = last.unwrap_or_else(|| EasedValue::new(target.clone()));
         let (timing, demand) = match self.mode {
             MotionMode::Still => ([0.0; 2], FrameDemand::Slow),
@@ -125,11 +125,11 @@ impl DiagramMotion {
         } else {
             f64::INFINITY
         };
-        Glide { value, now }
+        GlidingValue { value, now }
     }
 
     /// Follows a number, such as an offset or a distance from the top.
-    pub fn glide(&mut self, id: Id, target: f64, timing: [f64; 2]) -> Glide<f64> {
+    pub fn glide(&mut self, id: Id, target: f64, timing: [f64; 2]) -> GlidingValue<f64> {
         let last = self.values[0].remove(&id);
         let glide = self.advance(last, target, timing);
         self.values[1].insert(id, glide.value.clone());
@@ -143,7 +143,7 @@ impl DiagramMotion {
     }
 
     /// Like [`Self::glide`], for a mark that moves with the records.
-    pub fn glide_offset(&mut self, id: Id, offset: i64) -> Glide<f64> {
+    pub fn glide_offset(&mut self, id: Id, offset: i64) -> GlidingValue<f64> {
         if self.is_rushed {
             self.values[0].remove(&id);
         }
@@ -159,7 +159,7 @@ impl DiagramMotion {
         self.values[0].get(&id).map(|value| *value.target())
     }
 
-    pub fn slide(&mut self, row: RowId, slots: LogSlots) -> Glide<LogSlots> {
+    pub fn slide(&mut self, row: RowId, slots: LogSlots) -> GlidingValue<LogSlots> {
         let last = self.slots[0].remove(&row);
         let slides = self.mode == MotionMode::Full && !self.is_rushed;
         let glide = self.advance(if slides { last } else { None }, slots, SLIDE);
@@ -171,7 +171,7 @@ impl DiagramMotion {
         self.slots[0].get(&row).map(EasedValue::target)
     }
 
-    pub fn swing(&mut self, wire: Id, owner: &SceneClientId) -> Glide<SceneClientId> {
+    pub fn swing(&mut self, wire: Id, owner: &SceneClientId) -> GlidingValue<SceneClientId> {
         let last = self.wire_owners.remove(&wire);
         let glide = self.advance(last, owner.clone(), SWING);
         self.wire_owners.insert(wire, glide.value.clone());
@@ -181,14 +181,14 @@ impl DiagramMotion {
 
 /// A value on its way, at the time of this frame.
 #[derive(Debug, Clone)]
-pub struct Glide<T> {
+pub struct GlidingValue<T> {
     pub value: EasedValue<T>,
     now: f64,
 }
 
-impl<T: PartialEq> Glide<T> {
-    pub fn at_rest(value: T) -> Glide<T> {
-        Glide {
+impl<T: PartialEq> GlidingValue<T> {
+    pub fn at_rest(value: T) -> GlidingValue<T> {
+        GlidingValue {
             value: EasedValue::new(value),
             now: f64::INFINITY,
         }

@@ -7,7 +7,7 @@ use klar_query::replicas::ReplicaDisplayRole;
 
 use super::DiagramPass;
 use super::geometry::StripGeometry;
-use super::motion::{Glide, NEW_LEADER};
+use super::motion::{GlidingValue, NEW_LEADER};
 use super::scene::{PartitionRow, SceneReplica};
 use crate::marks;
 use crate::panels::draw_text;
@@ -15,7 +15,7 @@ use crate::record_card::{CardStyle, RecordCard};
 use crate::theme::{self, ColorTheme, overview as measure, radius, space};
 
 /// The broker whose square is filled, on its way. It stays with a dead leader, so that it glides from there to the next.
-pub fn leader_glide(pass: &mut DiagramPass<'_>, row: &PartitionRow) -> Glide<f64> {
+pub fn leader_glide(pass: &mut DiagramPass<'_>, row: &PartitionRow) -> GlidingValue<f64> {
     let id = Id::unique("leader").with(row.id);
     let leader = row
         .replicas
@@ -31,7 +31,7 @@ pub fn leader_glide(pass: &mut DiagramPass<'_>, row: &PartitionRow) -> Glide<f64
 }
 
 /// The leader's place among these replicas. It is between two while it changes.
-pub fn leader_index(leader: &Glide<f64>, replicas: &[&SceneReplica]) -> f32 {
+pub fn leader_index(leader: &GlidingValue<f64>, replicas: &[&SceneReplica]) -> f32 {
     let index_of = |broker: &f64| {
         replicas
             .iter()
@@ -46,7 +46,7 @@ pub fn draw_squares(
     ui: &Ui,
     row: &PartitionRow,
     replicas: &[&SceneReplica],
-    leader: &Glide<f64>,
+    leader: &GlidingValue<f64>,
     place: impl Fn(f32) -> Rect,
 ) {
     let theme = ColorTheme::of(ui);
@@ -92,7 +92,7 @@ pub fn draw_squares(
 pub fn draw_names(
     ui: &Ui,
     row: &PartitionRow,
-    leader: &Glide<f64>,
+    leader: &GlidingValue<f64>,
     strip: &StripGeometry,
     column: Rect,
 ) {

@@ -3,7 +3,7 @@
 use egui::{Align, CursorIcon, Id, Layout, Rect, Role, Sense, Ui, Vec2, WidgetInfo, vec2};
 use klar_query::replicas::ReplicaDisplayRole;
 
-use super::motion::Glide;
+use super::motion::GlidingValue;
 use super::scene::{PartitionRow, RowId, SceneItem, SceneText};
 use super::stack::{self, StackLayout};
 use super::strip::{self, CardWidths, StripPlace};
@@ -94,7 +94,7 @@ fn draw_row(
     pass: &mut DiagramPass<'_>,
     row: &PartitionRow,
     rect: Rect,
-    leader: &Glide<f64>,
+    leader: &GlidingValue<f64>,
     has_lines: bool,
 ) -> Rect {
     let id = ui.scope_id().with(row.id);
@@ -161,7 +161,7 @@ fn draw_head(
     id: Id,
     row: &PartitionRow,
     line: Rect,
-    leader: Option<&Glide<f64>>,
+    leader: Option<&GlidingValue<f64>>,
     is_wide: bool,
 ) -> Rect {
     let mut head = control_line(ui, id.with("head"), line, Align::Max);
@@ -200,7 +200,7 @@ fn draw_ends_of_low_row(
     id: Id,
     row: &PartitionRow,
     records: &mut Rect,
-    leader: Option<&Glide<f64>>,
+    leader: Option<&GlidingValue<f64>>,
     is_wide: bool,
 ) -> Rect {
     let whole = *records;
@@ -246,7 +246,7 @@ fn draw_ends_of_low_row(
 }
 
 /// Draws the squares of at most `room` replicas.
-fn draw_replicas(line: &mut Ui, row: &PartitionRow, room: usize, leader: &Glide<f64>) {
+fn draw_replicas(line: &mut Ui, row: &PartitionRow, room: usize, leader: &GlidingValue<f64>) {
     let mut replicas = Vec::from_iter(&row.replicas);
     replicas.sort_by_key(|replica| replica.role != ReplicaDisplayRole::Leader);
     replicas.truncate(room.max(1));

@@ -9,6 +9,7 @@ use std::ops::Range;
 pub const MIN_SLOTS: usize = 4;
 /// The most records around the flag of a folded lag. The last of them is the next to be read.
 pub const MAX_RECORDS_AT_FLAG: i64 = 3;
+const MIN_NEWEST_BESIDE_KEPT: i64 = 2;
 /// The width of a transaction's marker. It is a power of two, so that positions add up exactly.
 const MARKER_WIDTH: f32 = 0.25;
 
@@ -69,17 +70,6 @@ impl LogSlots {
             room -= 1;
         }
 
-        // Each kept record may need a fold after it, and the flag's record and the newest need three slots.
-        let kept = Vec::from_iter(
-            request
-                .kept
-                .iter()
-                .copied()
-                .filter(|offset| log.contains(offset)),
-        );
-        let kept = &kept[kept.len().saturating_sub((room - 3).max(0) as usize / 2)..];
-        let at_flag = ((room - 2 * kept.len() as i64 - 1) / 2).clamp(1, MAX_RECORDS_AT_FLAG);
-
         let mut oldest = end;
         let mut width = 0.0;
         while oldest > log.start && width < capacity as f32 {
@@ -90,12 +80,26 @@ impl LogSlots {
                 1.0
             };
         }
-        let rows =
-            (oldest..=end).map(|newest| LogSlots::with_newest(request, newest..end, kept, at_flag));
-        let mut fitting = rows.filter(|row| row.width() <= capacity as f32);
-        fitting
-            .next()
-            .unwrap_or_else(|| LogSlots::with_newest(request, end..end, &[], 1))
+        // The row with the most newest records that fits, if it has at least `least` of them.
+        let fullest = |kept: &[i64], at_flag: i64, least: i64| {
+            let mut rows = (oldest..=end - least)
+                .map(|newest| LogSlots::with_newest(request, newest..end, kept, at_flag));
+            rows.find(|row| row.width() <= capacity as f32)
+        };
+
+        // Kept records take the place of those around the flag, and the oldest give way first.
+        let kept = Vec::from_iter(
+            request
+                .kept
+                .iter()
+                .copied()
+                .filter(|offset| log.contains(offset)),
+        );
+        let with_kept = (0..kept.len())
+            .find_map(|dropped| fullest(&kept[dropped..], 1, MIN_NEWEST_BESIDE_KEPT));
+        let at_flag = ((room - 1) / 2).clamp(1, MAX_RECORDS_AT_FLAG);
+        let row = with_kept.or_else(|| fullest(&[], at_flag, 0));
+        row.expect("the fewest slots have room for the start, the flag's record and a fold")
     }
 
     /// The row with these newest records. Before them it has the kept ones, and this many at the flag.
@@ -245,7 +249,7 @@ mod tests {
     #[test]
     fn kept_records_stay_while_the_others_fold() {
         let request = SlotRequest {
-            kept: &[3, 9, 20],
+            kept: &[9, 20],
             ..plain(0..48, 48)
         };
         let row = LogSlots::new(&request, 8);
@@ -254,6 +258,12 @@ mod tests {
             [Record(9), Fold(10..20), Record(20), Fold(21..44)]
         );
         assert_eq!(row.slots[4..], [44, 45, 46, 47].map(Record));
+
+        let narrow = LogSlots::new(&request, MIN_SLOTS);
+        assert_eq!(
+            narrow.slots,
+            [Record(20), Fold(21..46), Record(46), Record(47)]
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use klar_query::format;
 
 use super::flags::{self, MovingFlag};
 use super::geometry::StripGeometry;
-use super::motion::{FrameDemand, Glide, MotionMode};
+use super::motion::{FrameDemand, GlidingValue, MotionMode};
 use super::scene::{PartitionRow, RowId, SceneBracket, SceneFlagKind, SceneStyle, TopicScene};
 use super::slots::{LogSlots, MAX_RECORDS_AT_FLAG, MIN_SLOTS, SlotRequest};
 use super::{DiagramPass, cards, replica_lines};
@@ -56,7 +56,7 @@ pub struct StripPlace {
     pub widths: CardWidths,
     /// From 0 for a folded row to 1 for an unfolded one.
     pub unfolding: f32,
-    pub leader: Glide<f64>,
+    pub leader: GlidingValue<f64>,
     pub moving: Option<MovingFlag>,
 }
 
@@ -167,7 +167,7 @@ fn lay_out(style: &SceneStyle, row: &PartitionRow, place: &StripPlace) -> StripG
     let capacity = fitting(width).max(wanted).clamp(MIN_SLOTS, MAX_SLOTS);
 
     StripGeometry {
-        slots: Glide::at_rest(LogSlots::default()),
+        slots: GlidingValue::at_rest(LogSlots::default()),
         capacity,
         cards: area.with_min_y(top).with_max_y(top + height),
         pitch: ((area.width() + space::XS) / capacity as f32)
