@@ -75,6 +75,21 @@ pub fn newest(events: &[TopicEvent]) -> Option<&TopicEvent> {
     })
 }
 
+/// When the topic was created, or last had a reported event, whichever group that concerned.
+pub fn last_change(snapshot: &ClusterSnapshot, topic: &str) -> Option<Time> {
+    let creation = snapshot.events.iter().rfind(
+        |event| matches!(&event.kind, EventKind::TopicCreated { topic: name, .. } if name == topic),
+    );
+    let reported = snapshot
+        .topic_events
+        .iter()
+        .filter(|event| event.topic == topic);
+    reported
+        .map(|event| event.time)
+        .chain(creation.map(|event| event.time))
+        .max()
+}
+
 /// Also returns the later of `since` and the deletion of an earlier topic with this name.
 fn cluster_events(
     snapshot: &ClusterSnapshot,

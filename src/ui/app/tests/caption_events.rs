@@ -6,7 +6,7 @@ use klar_query::topic_events::events_since;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
-use crate::harness::shows;
+use crate::harness::{shows, state};
 use crate::overview::open_live;
 use crate::what_if::click;
 
@@ -102,6 +102,28 @@ fn only_the_first_member_starts_without_an_offset() {
             _ => None,
         });
     assert_eq!(Vec::from_iter(starters), [1]);
+    live.close();
+}
+
+#[test]
+fn a_topic_does_not_report_a_restart_from_before_its_creation() {
+    let mut live = with_nine_read(3);
+    let broker = BrokerId(1);
+    live.send(Command::KillBroker { broker });
+    live.wait_for_text("Broker 1 was killed.");
+    live.send(Command::RestartBroker { broker });
+    live.wait_for_text("Broker 1 is back.");
+
+    live.send(Command::CreateTopic {
+        name: "fresh".into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |now| now.topic("fresh").is_some());
+    state(&mut live.window).open_overview("fresh");
+    live.wait_for_text("fresh has 1 partition.");
+    assert!(!shows(&live.window, "Watch it in Brokers"));
     live.close();
 }
 

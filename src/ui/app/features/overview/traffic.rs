@@ -225,6 +225,14 @@ impl<'a> TopicTraffic<'a> {
             return;
         };
 
+        // `event` knows only the shown group, so a broker's return would reappear when that group goes.
+        let has_returned = fault.changed_at() > fault.began;
+        if (has_returned || !fault.is_ongoing())
+            && topic_events::last_change(view.snapshot, &self.topic.name) > Some(fault.changed_at())
+        {
+            return;
+        }
+
         self.changed_at = Some(fault.changed_at());
         let is_recent = view.now.since_us(fault.changed_at()) < FAILURE_SHOWN_US;
         if is_recent || fault.is_ongoing() && (self.has_outage() || fault.lacks_quorum()) {
