@@ -8,6 +8,7 @@ mod records;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::{
     ClusterSnapshot, DeliveryEvent, DeliveryEventKind, EventKind, PartitionDeliveries,
@@ -73,6 +74,38 @@ pub fn newest(events: &[TopicEvent]) -> Option<&TopicEvent> {
             TopicEventKind::StartedWithoutOffset { .. } | TopicEventKind::Unknown
         )
     })
+}
+
+/// The groups that a member with this topic has left after `since`, the newest first. One may be listed repeatedly.
+pub fn groups_left_since<'a>(
+    snapshot: &'a ClusterSnapshot,
+    topic: &str,
+    since: Time,
+) -> Vec<&'a str> {
+    let is_leave = |event: &&Arc<TopicEvent>| {
+        event.time > since
+            && event.topic == topic
+            && matches!(event.kind, TopicEventKind::Left { .. })
+    };
+    let leaves = Vec::from_iter(snapshot.topic_events.iter().rev().filter(is_leave));
+    if leaves.is_empty() {
+        return Vec::new();
+    }
+
+    let (begin, _) = cluster_events(snapshot, topic, since);
+    let current = leaves.into_iter().filter(|event| event.time > begin);
+    current.filter_map(|event| event.group.as_deref()).collect()
+}
+
+/// Why the event's group lost a member at that time, if its coordinator has said so. It does not say which member.
+pub fn removal_at(snapshot: &ClusterSnapshot, left: &TopicEvent) -> Option<MemberRemoval> {
+    let near = snapshot.events.iter().rev().filter(|event| {
+        event.time <= left.time && left.time.since_us(event.time) < MAX_MEMBER_DELAY_US
+    });
+    let mut of_group = near.filter(|event| {
+        matches!(&event.kind, EventKind::GroupChanged { group, .. } if Some(group) == left.group.as_ref())
+    });
+    of_group.find_map(|event| event.kind.member_removal())
 }
 
 /// When the topic was created, or last had a reported event, whichever group that concerned.

@@ -209,6 +209,44 @@ fn members_that_slow_down_leave_and_join_are_named() {
 }
 
 #[test]
+fn a_group_without_commits_stays_while_its_last_leave_is_reported() {
+    for (cause, text) in [
+        ("app left", "billing has no members."),
+        (
+            "app left (consumer poll timeout has expired.)",
+            "A member did not poll within max.poll.interval.ms",
+        ),
+        (
+            "app sent no heartbeat for 6000 ms",
+            "A member sent no heartbeat for 6 s",
+        ),
+    ] {
+        let mut stage = CaptionStage::with_members();
+        stage.after(2, |snapshot| {
+            snapshot.consumers.clear();
+            snapshot.groups.truncate(1);
+            billing(snapshot).members.clear();
+            billing(snapshot).offsets.clear();
+            let emptied = EventKind::GroupChanged {
+                group: "billing".into(),
+                from: "Stable".into(),
+                to: "Empty".into(),
+                generation: 2,
+                members: 0,
+                cause: cause.into(),
+            };
+            push_event(snapshot, snapshot.time, None, emptied);
+            report(snapshot, &[0], TopicEventKind::Left { name: "app".into() });
+        });
+        stage.expect("app is no longer in billing.");
+        stage.expect(text);
+
+        stage.after(20, |_| {});
+        stage.expect("No group reads it.");
+    }
+}
+
+#[test]
 fn retention_is_reported_in_records_and_does_not_hide_what_follows() {
     let mut stage = CaptionStage::with_members();
     stage.after(2, |snapshot| {

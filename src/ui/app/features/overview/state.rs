@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_query::any_group::AnyGroup;
+use klar_query::topic_events::groups_left_since;
 use klar_widgets::topic_diagram::DiagramState;
 
 use super::inboxes::SkipPlaces;
@@ -73,7 +74,7 @@ pub fn is_moving_flag(state: &UiState) -> bool {
     state.shows_overview() && diagram.is_some_and(|diagram| diagram.state.is_moving_flag())
 }
 
-/// The chosen group if it reads the topic, or else the largest that does. Among equals, the usual order decides.
+/// The chosen group if it reads the topic or just did, or else the largest that does. Among equals, the usual order decides.
 pub fn shown_group<'a>(view: &ViewContext<'a>, topic: &str) -> Option<AnyGroup<'a>> {
     let chosen = view.state.features.get::<DiagramSubject>().group.as_deref();
     let chosen = chosen.and_then(|name| AnyGroup::find(view.snapshot, name));
@@ -81,7 +82,20 @@ pub fn shown_group<'a>(view: &ViewContext<'a>, topic: &str) -> Option<AnyGroup<'
         let groups = AnyGroup::of_topic(view.snapshot, topic).groups.into_iter();
         groups.min_by_key(|group| Reverse(group.member_count()))
     };
-    chosen.filter(|group| group.reads(topic)).or_else(largest)
+
+    // Without commits, nothing else ties a group to the topic once its last member has left.
+    let since = view
+        .now
+        .plus_ms(-(super::traffic::CHANGE_SHOWN_US / 1_000).cast_signed());
+    let left = groups_left_since(view.snapshot, topic, since);
+    let last_left = || {
+        left.iter()
+            .find_map(|name| AnyGroup::find(view.snapshot, name))
+    };
+    chosen
+        .filter(|group| group.reads(topic) || left.contains(&group.name()))
+        .or_else(largest)
+        .or_else(last_left)
 }
 
 /// Like [`shown_group`], and keeps the choice, because a group that loses a member must not give way to another.

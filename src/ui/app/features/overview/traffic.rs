@@ -120,6 +120,7 @@ impl PartitionTraffic<'_> {
 }
 
 pub struct TopicTraffic<'a> {
+    pub snapshot: &'a ClusterSnapshot,
     pub topic: &'a TopicSnapshot,
     pub partitions: Vec<PartitionTraffic<'a>>,
     pub group: Option<AnyGroup<'a>>,
@@ -205,6 +206,7 @@ impl<'a> TopicTraffic<'a> {
             group_symptom: group
                 .and_then(|group| blocking_problem(view, group.name(), &topic.name)),
             rebalance: group.and_then(|group| recent_rebalance(view, group.name())),
+            snapshot,
             topic,
             partitions: partitions.collect(),
             group,

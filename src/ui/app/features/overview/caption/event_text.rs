@@ -1,10 +1,12 @@
 //! The caption of a topic event. Its numbers are the present ones, so that they agree with the diagram.
 
+use klar_base::event_cause::MemberRemoval;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::faults::partitions_text;
 use klar_model::{SeekDirection, TopicEvent, TopicEventKind};
 use klar_query::consumers::AnyConsumer;
+use klar_query::topic_events::removal_at;
 
 use crate::components::answer_card::CardText;
 use crate::features::overview::explanation::{self, MAX_NAMED_ITEMS, consumers_text, record_rate};
@@ -22,7 +24,13 @@ pub fn describe(event: &TopicEvent, traffic: &TopicTraffic<'_>, now: Time) -> Op
             let mut members = traffic.members.iter();
             joined(traffic, members.find(|member| member.id == member_id)?)
         }
-        TopicEventKind::Left { ref name } => left(traffic, name, partitions),
+        TopicEventKind::Left { ref name } => {
+            let mut text = left(traffic, name, partitions)?;
+            if let Some(removal) = removal_at(traffic.snapshot, event) {
+                text.note = std::mem::replace(&mut text.detail, removal_text(removal));
+            }
+            Some(text)
+        }
         TopicEventKind::Paused { consumer } => {
             lag_causes::paused(traffic, traffic.own_member(consumer)?)
         }
@@ -154,6 +162,18 @@ fn left(traffic: &TopicTraffic<'_>, name: &str, partitions: &[PartitionIndex]) -
         format!("{left} {names} took over {}.", partitions_text(partitions)),
         consumers_text(traffic),
     ))
+}
+
+fn removal_text(removal: MemberRemoval) -> String {
+    match removal {
+        MemberRemoval::SessionTimeout(ms) => format!(
+            "A member sent no heartbeat for {} s, so its session timed out.",
+            f64::from(ms) / 1e3
+        ),
+        MemberRemoval::PollTimeout => {
+            "A member did not poll within max.poll.interval.ms, so it left.".to_owned()
+        }
+    }
 }
 
 fn moved(
