@@ -247,6 +247,48 @@ fn a_group_without_commits_stays_while_its_last_leave_is_reported() {
 }
 
 #[test]
+fn records_were_fetched_twice_only_if_no_more_is_known() {
+    let cases: [(&[(RefetchReason, u64)], &str); 3] = [
+        (&[(RefetchReason::NewConsumer, 2)], "twice"),
+        (&[(RefetchReason::NewConsumer, 3)], "again"),
+        (
+            &[
+                (RefetchReason::Rebalance, 2),
+                (RefetchReason::NewConsumer, 2),
+            ],
+            "again",
+        ),
+    ];
+    for (repetitions, how_often) in cases {
+        let mut stage = CaptionStage::with_members();
+        stage.after(2, |snapshot| {
+            let last = snapshot.time;
+            let events = repetitions.iter().map(|&(reason, times)| DeliveryEvent {
+                time: last,
+                kind: DeliveryEventKind::FetchedAgain {
+                    reason,
+                    times,
+                    last,
+                },
+                offsets: Offset(0)..Offset(2),
+                records: 2,
+                committed: None,
+                client: None,
+                sent_before: None,
+            });
+            let group = Arc::make_mut(&mut Arc::make_mut(&mut snapshot.deliveries).groups[0]);
+            Arc::make_mut(&mut group.partitions[0]).events = events.collect();
+        });
+        let text = format!("2 uncommitted records were fetched {how_often}");
+        assert!(
+            shows(&stage.window, &text),
+            "{}",
+            screen_text(&stage.window)
+        );
+    }
+}
+
+#[test]
 fn retention_is_reported_in_records_and_does_not_hide_what_follows() {
     let mut stage = CaptionStage::with_members();
     stage.after(2, |snapshot| {

@@ -205,6 +205,9 @@ pub fn repetitions(traffic: &TopicTraffic<'_>) -> Option<String> {
     let (_, least_known) = all
         .iter()
         .min_by_key(|(_, repeated)| repeated.is_processed)?;
+    let (_, most_repeated) = all
+        .iter()
+        .max_by_key(|(_, repeated)| repeated.has_other_repetitions)?;
 
     let count = all.iter().map(|(_, repeated)| repeated.count).sum();
     let tense = match all.iter().all(|(_, repeated)| repeated.is_done) {
@@ -220,9 +223,10 @@ pub fn repetitions(traffic: &TopicTraffic<'_>) -> Option<String> {
         many => format!(", in {many} partitions"),
     };
     Some(format!(
-        "{} {tense} {} twice{places}.",
+        "{} {tense} {} {}{places}.",
         pluralize(count, "uncommitted record"),
-        least_known.verb()
+        least_known.verb(),
+        most_repeated.how_often()
     ))
 }
 

@@ -214,7 +214,7 @@ fn note_of(row: &PartitionTraffic<'_>, rate: Option<f64>, is_hot: bool) -> (Scen
     if let Some(repeated) = &row.repeated {
         let count = format::count(repeated.count);
         let text = if repeated.is_done {
-            format!("{count} {} twice", repeated.verb())
+            format!("{count} {} {}", repeated.verb(), repeated.how_often())
         } else {
             format!("{count} not committed")
         };

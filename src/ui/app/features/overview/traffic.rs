@@ -47,6 +47,8 @@ pub struct RepeatedRecords<'a> {
     pub count: u64,
     /// Whether its successor has been sent them.
     pub is_done: bool,
+    /// Whether they may have been sent more than twice.
+    pub has_other_repetitions: bool,
     /// When that happened.
     pub at: Option<Time>,
     /// Whether it is known to have processed them. Only klar's own consumers report that.
@@ -59,6 +61,15 @@ impl RepeatedRecords<'_> {
     /// A broker knows only that it has sent a record.
     pub fn verb(&self) -> &'static str {
         if self.is_processed { "read" } else { "fetched" }
+    }
+
+    /// Repetitions are counted only for the first record, and separately for each reason, so no higher number is known.
+    pub fn how_often(&self) -> &'static str {
+        if self.has_other_repetitions {
+            "again"
+        } else {
+            "twice"
+        }
     }
 }
 
@@ -435,6 +446,19 @@ fn key_shares(view: &ViewContext<'_>, lane: &RecordLane) -> Vec<KeyShare> {
     by_key.into_iter().map(share).collect()
 }
 
+/// How often any of these offsets were sent again, for whatever reason.
+fn repetitions_within(delivered: &PartitionDeliveries, offsets: &Range<Offset>) -> u64 {
+    let overlapping = delivered
+        .events
+        .iter()
+        .filter(|event| event.offsets.start < offsets.end && offsets.start < event.offsets.end);
+    let counts = overlapping.map(|event| match event.kind {
+        DeliveryEventKind::FetchedAgain { times, .. } => times.saturating_sub(1),
+        DeliveryEventKind::Skipped(_) => 0,
+    });
+    counts.sum()
+}
+
 fn repeated_records<'a>(
     delivered: &PartitionDeliveries,
     members: &[MemberTraffic<'a>],
@@ -461,6 +485,8 @@ fn repeated_records<'a>(
         (fetched.offsets.clone(), fetched.records)
     };
     let mut repeated = RepeatedRecords {
+        has_other_repetitions: repetitions_within(delivered, &offsets)
+            > u64::from(repetition.is_some()),
         offsets,
         count,
         is_done: repetition.is_some(),
