@@ -7,7 +7,7 @@ use klar_base::ids::{BrokerId, Offset};
 use klar_model::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
 use crate::faults::{ClusterOperation, OperationKind};
-use crate::replicas::brokers_text;
+use crate::replicas::{brokers_text, is_up};
 use crate::{format, reported};
 
 /// Whether a broker could take a replica; if not, why.
@@ -44,6 +44,20 @@ fn replicas_without(partition: &PartitionSnapshot, left_out: &[BrokerId]) -> Vec
 /// Whether the partition is being reassigned.
 pub fn is_reassigning(partition: &PartitionSnapshot) -> bool {
     !partition.adding.is_empty() || !partition.removing.is_empty()
+}
+
+/// A broker that is down, and whose new replica must join the ISR before the reassignment can complete.
+pub fn awaited_broker(
+    snapshot: &ClusterSnapshot,
+    partition: &PartitionSnapshot,
+) -> Option<BrokerId> {
+    let mut adding = partition.adding.iter().copied();
+    adding.find(|id| {
+        !partition.isr.contains(id)
+            && snapshot
+                .broker(*id)
+                .is_some_and(|broker| !is_up(&broker.state))
+    })
 }
 
 /// Whether a preferred leader election would change the partition's leader.

@@ -128,6 +128,65 @@ fn a_topic_does_not_report_a_restart_from_before_its_creation() {
 }
 
 #[test]
+fn records_beyond_the_high_watermark_are_counted_below_min_insync_replicas() {
+    let topic = r#"topic = [{ name = "orders", replication_factor = 3, settings = { "min.insync.replicas" = "3" } }]"#;
+    let mut live = open_live(3, topic);
+    live.send(Command::KillBroker {
+        broker: BrokerId(3),
+    });
+    live.wait_until("two replicas in sync", |now| {
+        now.partition("orders", PartitionIndex(0))
+            .is_some_and(|log| log.isr.len() == 2)
+    });
+    live.wait_for_text("min.insync.replicas is 3.");
+    assert!(!shows(&live.window, "Consumers cannot read"));
+
+    let producer =
+        r#"producer = [{ topic = "orders", value = "x", rate = 100, count = 3, acks = "1" }]"#;
+    let from = StartFrom::Text {
+        name: "producer".to_owned(),
+        text: format!("{topic}\n{producer}"),
+    };
+    live.send(Command::ApplyStart { from });
+    live.wait_for_text("Consumers cannot read 3 records yet.");
+    live.close();
+}
+
+#[test]
+fn a_reassignment_names_the_broker_that_it_waits_for() {
+    let mut live = open_live(
+        3,
+        r#"topic = [{ name = "orders", replication_factor = 1 }]"#,
+    );
+    let partition = PartitionIndex(0);
+    let holder = live
+        .source
+        .latest()
+        .partition("orders", partition)
+        .unwrap()
+        .replicas[0]
+        .broker;
+    let broker = BrokerId(holder.0 % 3 + 1);
+    live.send(Command::KillBroker { broker });
+    live.wait_for_text("Every partition of orders kept its leader.");
+    live.wait_until("its fencing", |now| {
+        now.broker(broker)
+            .and_then(|killed| killed.registration)
+            .is_some_and(|known| known.fenced)
+    });
+
+    live.send(Command::MoveReplicas {
+        topic: "orders".into(),
+        partition,
+        brokers: vec![holder, broker],
+    });
+    live.wait_for_text(&format!(
+        "The move of partition 0 waits for broker {broker}, which is down."
+    ));
+    live.close();
+}
+
+#[test]
 fn a_send_replaces_a_brokers_return_and_frozen_replication_is_the_headline() {
     let mut live = with_nine_read(3);
     live.send(Command::KillBroker {

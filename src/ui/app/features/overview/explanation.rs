@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::Time;
+use klar_base::ids::{PartitionIndex, Time};
 use klar_base::word_lists::{comma_list_at_most, join_at_most, join_with_and};
 use klar_diagnosis::PartitionAvailability;
 use klar_diagnosis::deliveries::offsets_text;
 use klar_diagnosis::faults::partitions_text;
 use klar_model::amounts::MIN_SHOWN_RATE;
-use klar_model::{AutoOffsetReset, TopicEventKind};
+use klar_model::{AutoOffsetReset, RecordCount, TopicEventKind};
 use klar_query::compaction::percent;
 use klar_query::format::{self, pluralize};
-use klar_query::reassignment::{description, is_reassigning};
+use klar_query::reassignment::{awaited_broker, description, is_reassigning};
 
 use super::lag_causes;
 use super::traffic::{PartitionTraffic, TopicTraffic};
@@ -78,10 +78,11 @@ pub fn outage(traffic: &TopicTraffic<'_>) -> Option<CardText> {
     let indexes = Vec::from_iter(partitions.clone().map(|partition| partition.index));
     let names = partitions_text(&indexes);
     if worst != PartitionAvailability::Offline {
+        let unreadable = unreadable_sentence(traffic, &indexes);
         return Some(CardText::new(
             format!("Writes to {names} with acks=all are rejected."),
             format!(
-                "Too few replicas are in sync: min.insync.replicas is {}.",
+                "Too few replicas are in sync: min.insync.replicas is {}.{unreadable}",
                 traffic.topic.min_insync_replicas()
             ),
         ));
@@ -107,11 +108,34 @@ pub fn outage(traffic: &TopicTraffic<'_>) -> Option<CardText> {
     ))
 }
 
-/// The partitions whose replicas are being reassigned, with the progress of the first.
+/// Counts the records beyond the high watermark, which stands still below `min.insync.replicas`. It begins with a space.
+fn unreadable_sentence(traffic: &TopicTraffic<'_>, partitions: &[PartitionIndex]) -> String {
+    let logs = traffic.rows(partitions).map(|row| row.partition);
+    let counts = logs.filter(|log| log.reported.is_everything()).map(|log| {
+        let offsets = log.high_watermark..log.log_end.max(log.high_watermark);
+        traffic
+            .snapshot
+            .count_records(&traffic.topic.name, log.index, offsets)
+    });
+    let records: RecordCount = counts.sum();
+    if records.is_zero() {
+        return String::new();
+    }
+    format!(" Consumers cannot read {records} yet.")
+}
+
+/// The partitions whose replicas are being reassigned, with the first that is stuck, or else the progress of the first.
 pub fn reassignment(traffic: &TopicTraffic<'_>) -> Option<CardText> {
     let partitions = traffic.topic.partitions.iter();
     let moving = partitions.filter(|partition| is_reassigning(partition));
     let first = moving.clone().next()?;
+    let stuck = moving.clone().find_map(|partition| {
+        let broker = awaited_broker(traffic.snapshot, partition)?;
+        Some(format!(
+            "The move of partition {} waits for broker {broker}, which is down.",
+            partition.index
+        ))
+    });
     let indexes = Vec::from_iter(moving.map(|partition| partition.index));
 
     Some(CardText::new(
@@ -119,7 +143,7 @@ pub fn reassignment(traffic: &TopicTraffic<'_>) -> Option<CardText> {
             "The replicas of {} are being reassigned.",
             partitions_text(&indexes)
         ),
-        format!("Partition {} moves {}.", first.index, description(first)),
+        stuck.unwrap_or_else(|| format!("Partition {} moves {}.", first.index, description(first))),
     ))
 }
 
