@@ -2,6 +2,7 @@
 
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_diagnosis::problems::DiagnosedProblem;
+use klar_model::ClusterSnapshot;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a node across snapshots: an application by its id, a topic by its name.
@@ -64,5 +65,36 @@ impl GraphIndex {
             GraphIndex::Application(at) => &graph.applications[at].name,
             GraphIndex::Topic(at) => &graph.topics[at].name,
         }
+    }
+}
+
+/// The library of the connections that carry the edge's records, because a process may use several. It is empty unless
+/// they agree.
+pub fn software_of_edge<'a>(
+    snapshot: &'a ClusterSnapshot,
+    graph: &FlowGraph,
+    edge: &FlowEdge,
+    direction: FlowDirection,
+) -> &'a str {
+    let application = &graph.applications[edge.application];
+    let topic = &graph.topics[edge.topic].name;
+    let carriers = snapshot.connections.iter().filter(|connection| {
+        let activity = &connection.contact.activity;
+        let used = match direction {
+            FlowDirection::Write => &activity.produced,
+            FlowDirection::Read => &activity.fetched,
+        };
+        used.iter().any(|used| *used.topic == **topic)
+            && application
+                .connections
+                .contains(&(connection.broker, connection.id))
+    });
+
+    let mut names = carriers.map(|connection| connection.software.as_str());
+    let first = names.next().unwrap_or_default();
+    if names.all(|name| name == first) {
+        first
+    } else {
+        ""
     }
 }

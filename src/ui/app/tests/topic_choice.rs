@@ -101,6 +101,37 @@ fn six_topics_across_themes_and_sizes() {
 }
 
 #[test]
+fn each_card_in_overview_names_the_library_of_its_own_connections() {
+    use klar_source::SnapshotSource as _;
+
+    let fixture = six_topics(3, |_| {});
+    let mut edited = (*fixture.latest()).clone();
+
+    // The fixture has each client's connection once for each of three brokers.
+    let process = edited.connections[0].contact.process.clone();
+    for connection in &mut edited.connections[0..3] {
+        connection.software = "writer-lib 1.0".into();
+    }
+    for connection in &mut edited.connections[6..9] {
+        connection.software = "reader-lib 2.0".into();
+        connection.contact.process.clone_from(&process);
+    }
+    edited.groups.clear();
+    fixture.edit(move |snapshot| snapshot.clone_from(&edited));
+
+    let window = open(&fixture, egui::vec2(1600.0, 1000.0), true, |state| {
+        state.open_overview(ORDERS)
+    });
+    for text in [
+        "writer-lib 1.0",
+        "reader-lib 2.0",
+        "not a member of a group",
+    ] {
+        assert!(shows(&window, text), "{text}");
+    }
+}
+
+#[test]
 fn a_long_topic_name_stays_out_of_the_brokers_columns() {
     let name = "com.acme.shop.inventory.warehouse.reservations.confirmed.v1";
     let topics = [name, ORDERS, PAYMENTS, PRODUCTS].map(|name| fake_topic(name, 8, 60, 0.0));

@@ -69,7 +69,7 @@ fn card_of<'a>(
         ),
         FlowDirection::Read => (
             ClientCard::consumer(client.id(), &application.name),
-            "reads without a group",
+            "not a member of a group",
         ),
     };
 
@@ -78,9 +78,8 @@ fn card_of<'a>(
     if state.needs_attention() {
         card.edge = PanelEdge::Warning;
     }
-    let details = symptom_of(progress)
-        .into_iter()
-        .chain([kind, &application.software]);
+    let software = klar_query::flow_nodes::software_of_edge(view.snapshot, flow, edge, direction);
+    let details = symptom_of(progress).into_iter().chain([kind, software]);
     card.details = details
         .map(|text| SceneText::new(text, SceneTone::Muted))
         .collect();
