@@ -1052,6 +1052,94 @@ fn a_headless_klar_pulls_in_no_package_of_the_window() {
     );
 }
 
+/// Lays one table of settings over another, as Cargo does for an inherited or a configured profile.
+fn merge_settings(base: &mut toml::Table, above: &toml::Table) {
+    for (key, value) in above {
+        match (base.get_mut(key), value) {
+            (Some(toml::Value::Table(base)), toml::Value::Table(above)) => {
+                merge_settings(base, above)
+            }
+            _ => _ = base.insert(key.clone(), value.clone()),
+        }
+    }
+}
+
+fn inherited_profile(profiles: &toml::Table, name: &str) -> toml::Table {
+    let own = profiles[name].as_table().unwrap();
+    let parent = own.get("inherits").and_then(toml::Value::as_str);
+    let mut profile =
+        parent.map_or_else(toml::Table::new, |name| inherited_profile(profiles, name));
+    merge_settings(&mut profile, own);
+    profile
+}
+
+/// Only the most specific table counts. If that does not mention `strip`, Cargo strips whatever has `debug = false`.
+fn is_macro_stripped(profile: &toml::Table, name: &str) -> bool {
+    let package = |name: &str| profile.get("package")?.get(name);
+    let specific = package(name)
+        .or(package("*"))
+        .or(profile.get("build-override"));
+    let strip = specific.map_or(profile.get("strip"), |table| table.get("strip"));
+    strip.and_then(toml::Value::as_str) != Some("none")
+}
+
+/// The loader of macOS 27 rejects some stripped macro libraries, and the build fails with E0463 (rust-lang/rust#157750).
+#[test]
+fn no_profile_strips_a_macro_library() {
+    let root = root();
+    let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
+    let profiles_of = |path: &str| {
+        let file: toml::Table = toml::from_str(&read(path)).unwrap();
+        let profiles = file.get("profile").and_then(toml::Value::as_table);
+        profiles.cloned().unwrap_or_default()
+    };
+    let tree = run_cargo(&["tree", "--locked", "--workspace", "--prefix=none"]);
+    let macros = tree.lines().filter(|line| line.contains("(proc-macro)"));
+    let macros = BTreeSet::from_iter(macros.filter_map(|line| line.split(' ').next()));
+    assert!(macros.contains("serde_derive"));
+
+    // Each build is a manifest with a file of configuration.
+    let makefile = read("Makefile");
+    let others = makefile
+        .lines()
+        .find_map(|line| line.strip_prefix("OTHER_WORKSPACES := "));
+    let others = others.unwrap().split(' ');
+    let mut builds = Vec::from_iter(
+        others.map(|dir| (format!("{dir}/Cargo.toml"), ".cargo/config.toml".to_owned())),
+    );
+    for file in fs::read_dir(root.join(".cargo")).unwrap() {
+        let name = file.unwrap().file_name();
+        builds.push((
+            "Cargo.toml".to_owned(),
+            format!(".cargo/{}", name.display()),
+        ));
+    }
+
+    let mut broken = Vec::new();
+    for (manifest, config) in &builds {
+        let mut profiles = profiles_of(manifest);
+        merge_settings(&mut profiles, &profiles_of(".cargo/config.toml"));
+        merge_settings(&mut profiles, &profiles_of(config));
+        for name in profiles.keys() {
+            let profile = inherited_profile(&profiles, name);
+            if let Some(stripped) = macros.iter().find(|name| is_macro_stripped(&profile, name)) {
+                broken.push(format!(
+                    "{manifest} with {config}: `{name}` strips {stripped}"
+                ));
+            }
+        }
+    }
+
+    // The environment and the compiler's flags take precedence over the profiles.
+    let overriding = Regex::new(r"CARGO_PROFILE_\w+_STRIP|(-C ?|\.)strip ?=").unwrap();
+    for path in ["Makefile", ".cargo/config.toml", ".ci/test-compiler"] {
+        if let Some(found) = overriding.find(&read(path)) {
+            broken.push(format!("{path}: {}", found.as_str()));
+        }
+    }
+    fail_on(broken, "macro libraries need `strip = \"none\"`:");
+}
+
 #[test]
 fn the_window_does_not_depend_on_the_brokers() {
     let names = packages(&["--package", "klar-app"]);

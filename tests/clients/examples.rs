@@ -134,6 +134,7 @@ fn rust() {
         .arg(root.join("tests/clients/.installed/example-rust"))
         .current_dir(root.join("docs/examples/rust"))
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("CARGO_PROFILE_DEV_BUILD_OVERRIDE_STRIP", "none")
         .env("CARGO_PROFILE_DEV_INCREMENTAL", "false")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .status();
