@@ -322,13 +322,3 @@ fn key_text(key: &[u8]) -> String {
         _ => format!("a key of {}", pluralize(key.len() as u64, "byte")),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::key_text;
-
-    #[test]
-    fn a_quoted_key_is_unambiguous() {
-        assert_eq!(key_text(b"a\"b\\n\n"), r#"the key "a\"b\\n\n""#);
-    }
-}

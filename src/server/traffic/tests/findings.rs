@@ -798,10 +798,20 @@ const ALWAYS_LAST: TestPartitioner = |_, count| count - 1;
 
 /// Learns that `orders` has so many partitions, and writes twelve keys in compressed batches.
 fn write_keys(trace: &mut TestTrace, client_id: &str, partitioner: TestPartitioner, count: i32) {
+    write_keys_like("user", trace, client_id, partitioner, count);
+}
+
+fn write_keys_like(
+    prefix: &str,
+    trace: &mut TestTrace,
+    client_id: &str,
+    partitioner: TestPartitioner,
+    count: i32,
+) {
     let mut producer = trace.connect(client_id, LIBRDKAFKA);
     trace.see(describe(&mut producer, "orders", &vec![1; count as usize]));
     for number in 0..12 {
-        let key = format!("user-{number}").into_bytes();
+        let key = format!("{prefix}-{number}").into_bytes();
         let mut batch = BatchBuilder::new().codec(CompressionCodec::Zstd);
         batch.push(0, Some(&key), Some(b"v"), &[]);
         let request = produce::ProduceRequest {
@@ -877,6 +887,19 @@ fn one_producer_that_spreads_a_key_is_found_unless_the_partition_count_has_chang
             .and_then(|finding| finding.evidence.split(" Records").next());
         assert_eq!(first_sentence, evidence);
     }
+}
+
+#[test]
+fn a_quoted_key_is_unambiguous() {
+    let mut trace = TestTrace::default();
+    for partitioner in [ALWAYS_FIRST, ALWAYS_LAST] {
+        write_keys_like("a\"b\\n\n", &mut trace, "a", partitioner, 6);
+    }
+    trace.now_ms += 2_000;
+    trace.connect("another", JAVA);
+
+    let evidence = &trace.finding("key-in-many-partitions").unwrap().evidence;
+    assert!(evidence.contains(r#"the key "a\"b\\n\n-11""#), "{evidence}");
 }
 
 #[test]
