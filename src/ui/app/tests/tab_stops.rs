@@ -27,6 +27,7 @@ fn tab_goes_from_partition_to_partition_and_arrows_stay_inside() {
     let end = snapshot.topic("orders").unwrap().partitions[1].log_end.0;
     let newest = format!("Partition 1, offset {}:", end - 1);
     let flag = "Flag of billing in partition 1";
+    let unfold = "Show the replicas of partition 1";
     let (none, shift) = (Modifiers::NONE, Modifiers::SHIFT);
 
     // Presenter mode has shortcuts on the arrow keys.
@@ -39,11 +40,12 @@ fn tab_goes_from_partition_to_partition_and_arrows_stay_inside() {
             (none, Tab, "Partition 1: "),
             (none, Tab, "Partition 2: "),
             (shift, Tab, "Partition 1: "),
-            (none, ArrowRight, "Partition 1, offset"),
+            (none, ArrowRight, unfold),
             (none, ArrowLeft, "Partition 1: "),
             (none, ArrowDown, flag),
             (none, ArrowDown, flag),
             (none, ArrowUp, "Partition 1: "),
+            (none, ArrowRight, unfold),
             (none, ArrowRight, "Partition 1, offset"),
             (none, Tab, "Partition 2: "),
             (shift, Tab, "Partition 1: "),

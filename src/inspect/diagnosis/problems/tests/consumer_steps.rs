@@ -266,9 +266,10 @@ fn a_stored_member_that_never_came_back_is_not_called_killed() {
         (600, false, "probably killed"),
     ] {
         let mut snapshot = system("payments");
-        for broker in &mut snapshot.brokers {
-            broker.started = ago(started_s);
-        }
+        snapshot.brokers = vec![klar_model::BrokerSnapshot {
+            started: ago(started_s),
+            ..klar_model::BrokerSnapshot::running(BrokerId(1))
+        }];
         let facts = &mut snapshot.connections[0].contact.facts;
         facts.sessions.clear();
         facts.abandoned_group_at = was_abandoned.then_some(ago(20));
