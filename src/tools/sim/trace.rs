@@ -47,6 +47,11 @@ impl SimTrace {
         moved: Option<&Bytes>,
         line: impl FnOnce() -> String,
     ) {
+        // A run stops only between two steps, and one step can have several events.
+        if self.is_over() {
+            return;
+        }
+
         self.events += 1;
         self.mix(now.0 as u64);
         for number in numbers {
