@@ -559,9 +559,9 @@ pub(super) struct HeatGrid {
 impl HeatGrid {
     /// The largest squares, within the limits, of which `count` fit into `available`.
     pub fn new(count: usize, available: Vec2, metrics: &LaneMetrics) -> HeatGrid {
-        let fitting = (available.x * available.y / count.max(1) as f32)
-            .sqrt()
-            .floor();
+        // The root of a negative area would be NaN, with which the loop never ends.
+        let area = (available.x * available.y).max(0.0);
+        let fitting = (area / count.max(1) as f32).sqrt().floor();
         let mut pitch = fitting.clamp(metrics.heat, metrics.heat_max) + metrics.gap;
         loop {
             let columns = ((available.x / pitch) as usize).max(1);
