@@ -138,7 +138,7 @@ fn the_history_forgets_its_oldest_steps() {
 
 #[test]
 fn an_emoji_has_no_escapes_wherever_its_row_ends() {
-    let text = "👨\u{200d}👩\u{200d}👧 ❤\u{fe0f}".repeat(9);
+    let text = "👨\u{200d}👩\u{200d}👧-❤\u{fe0f}".repeat(9);
     let document = TextDocument::from_bytes(text.as_bytes());
     for columns in 12..30 {
         assert_eq!(
