@@ -51,10 +51,17 @@ pub(super) struct ConsumerChecklist<'a> {
     pub early_wait: Option<EarlyWait>,
 }
 
+pub(super) struct SurveyResult {
+    /// An entry for each read edge, and for each group without one.
+    pub progress: Vec<TopicProgress>,
+    /// The problems that only their steps reveal.
+    pub problems: Vec<DiagnosedProblem>,
+    /// The longest wait that is no problem yet.
+    pub early_wait: Option<EarlyWait>,
+}
+
 impl<'a> ConsumerSurvey<'a> {
-    /// An entry for each read edge and each group without one, the problems that only their steps reveal, and the
-    /// longest wait that is no problem yet.
-    pub fn progress(&'a self) -> (Vec<TopicProgress>, Vec<DiagnosedProblem>, Option<EarlyWait>) {
+    pub fn run(&'a self) -> SurveyResult {
         let mut by_group: BTreeMap<Option<&str>, Vec<ConsumerChecklist<'_>>> = BTreeMap::new();
         for edge in self
             .graph
@@ -74,7 +81,9 @@ impl<'a> ConsumerSurvey<'a> {
             }
         }
 
-        let (snapshot, mut progress, mut problems) = (self.search.snapshot, Vec::new(), Vec::new());
+        let snapshot = self.search.snapshot;
+        let mut progress = Vec::new();
+        let mut problems = Vec::new();
         let mut early_waits = Vec::new();
         for (name, lists) in by_group {
             let group = name.and_then(|name| snapshot.group(name));
@@ -93,8 +102,11 @@ impl<'a> ConsumerSurvey<'a> {
             }
         }
 
-        let longest_wait = early_waits.into_iter().min_by_key(|wait| wait.since);
-        (progress, problems, longest_wait)
+        SurveyResult {
+            progress,
+            problems,
+            early_wait: early_waits.into_iter().min_by_key(|wait| wait.since),
+        }
     }
 
     /// The application's only group that names no topic because its members have left before their first commit.

@@ -39,7 +39,7 @@ use crate::problems::{
 use crate::runs::{RunStory, add_earlier_hints, add_hints, halted_groups};
 pub(crate) use access::{OR_METADATA_ONLY, unreachable_severity};
 pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
-use consumers::ConsumerSurvey;
+use consumers::{ConsumerSurvey, SurveyResult};
 pub use doctor::ClientVerdict;
 use explanations::ProblemIndex;
 pub(crate) use explanations::{ONE_SHORT_FIX, different_subscriptions};
@@ -126,7 +126,11 @@ impl HealthReport {
             halted_groups: halted_groups(&search, &stories),
             connections,
         };
-        let (mut progress, mut candidates, early_wait) = survey.progress();
+        let SurveyResult {
+            mut progress,
+            problems: mut candidates,
+            early_wait,
+        } = survey.run();
         producers::add_progress(&search, &graph, &access, &problems, &mut progress);
         survey.add_remaining(&mut progress);
         connect::add_failures(&search, &graph, &mut progress, &mut candidates);
