@@ -196,6 +196,20 @@ pub(super) struct PartitionJudge<'a> {
     written_topics: BTreeSet<(&'a str, &'a str)>,
 }
 
+/// Faust names a changelog `GROUP-TABLE-changelog`, and Quix Streams `changelog__GROUP--STORE`.
+/// Another application's changelog is an ordinary input.
+fn is_changelog_of(group: &str, topic: &str) -> bool {
+    let begins_with_group = |name: &str, separator: &str| {
+        (name.strip_prefix(group)).is_some_and(|rest| rest.starts_with(separator))
+    };
+
+    let is_faust =
+        (topic.strip_suffix("-changelog")).is_some_and(|name| begins_with_group(name, "-"));
+    let is_quix =
+        (topic.strip_prefix("changelog__")).is_some_and(|name| begins_with_group(name, "--"));
+    is_faust || is_quix
+}
+
 impl<'a> PartitionJudge<'a> {
     pub fn new(search: &'a ProblemSearch<'a>, stories: &'a [RunStory<'a>]) -> PartitionJudge<'a> {
         let snapshot = search.snapshot;
@@ -355,7 +369,8 @@ impl<'a> PartitionJudge<'a> {
         }
 
         // An application that has had no input since its start has not written its changelog yet.
-        topic.contains("changelog") || self.written_topics.contains(&(group.group.as_str(), topic))
+        is_changelog_of(&group.group, topic)
+            || self.written_topics.contains(&(group.group.as_str(), topic))
     }
 
     /// Marks a wait that has lasted too long.

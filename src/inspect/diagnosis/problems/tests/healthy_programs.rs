@@ -12,6 +12,11 @@ fn a_topic_that_an_application_writes_and_never_commits_is_no_backlog() {
     for (name, is_written, committed_topic, waits) in [
         ("totals", true, "orders", false),
         ("billing-totals-changelog", false, "orders", false),
+        ("changelog__billing--orders--sums", false, "orders", false),
+        ("shipping-totals-changelog", false, "orders", true),
+        ("billings-totals-changelog", false, "orders", true),
+        ("changelog__billing-eu--sums", false, "orders", true),
+        ("product-changelog", false, "orders", true),
         ("totals", false, "orders", true),
         ("totals", true, "totals", true),
         ("totals", true, "", true),
