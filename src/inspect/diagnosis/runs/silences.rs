@@ -71,8 +71,6 @@ struct WatchedRun {
 #[derive(Debug, Default)]
 struct SilenceWatch {
     requests: BTreeMap<ConnectionKey, u64>,
-    /// The records that a producer's connections have written.
-    records: u64,
     /// When the last of its closed connections ended.
     last_end: Option<Time>,
     /// It begins at the last sample that showed a request, however short it is so far.
@@ -350,23 +348,15 @@ impl SilenceWatch {
     /// Returns whether the program has used the producer since the last sample. A refresh of its metadata must not end
     /// the silence, or the wait would have no limit.
     fn count_producer_requests(&mut self, connections: &[&ConnectionSnapshot]) -> bool {
-        let counts = connections.iter().map(|open| (open.key(), open.requests));
-        let before = std::mem::replace(&mut self.requests, counts.collect());
-        let has_request = connections.iter().any(|open| {
-            let is_background = BACKGROUND_APIS
-                .iter()
-                .any(|api| open.last_api.starts_with(api));
-            before.get(&open.key()) != Some(&open.requests) && !is_background
+        let counts = connections.iter().map(|open| {
+            let usages = open.contact.asked.iter();
+            let own = usages.filter(|usage| !BACKGROUND_APIS.contains(&&*usage.api));
+            (open.key(), own.map(|usage| usage.requests).sum())
         });
+        let before = std::mem::replace(&mut self.requests, counts.collect());
 
-        // A background request may have followed a write.
-        let topics = connections
-            .iter()
-            .flat_map(|open| &open.contact.activity.produced);
-        let records = topics.map(|topic| topic.records).sum();
-        let records_before = std::mem::replace(&mut self.records, records);
-
-        before.is_empty() || has_request || records > records_before
+        let has_grown = |(key, count): (_, &u64)| *count > before.get(key).copied().unwrap_or(0);
+        before.is_empty() || self.requests.iter().any(has_grown)
     }
 
     /// EndTxn may arrive on a connection that has not named the transactional id.

@@ -107,7 +107,6 @@ impl SampledMember {
     fn with_producer(offer: PauseWait) -> SampledMember {
         let mut member = SampledMember::new(offer);
         let mut producer = of_program(2, (1, "billing.py"), 100, None);
-        producer.last_api = "Produce v10".into();
         producer.contact.activity.on_transactional_request("outbox");
         member.snapshot.connections.push(producer);
         member
@@ -127,9 +126,19 @@ impl SampledMember {
         self.resume()
     }
 
-    fn send_as_producer(&mut self, api: &str) -> HeldTimeouts {
-        self.snapshot.connections[1].requests += 1;
-        self.snapshot.connections[1].last_api = api.into();
+    /// Sends these requests between two samples.
+    fn send_as_producer(&mut self, apis: &[&'static str]) -> HeldTimeouts {
+        let producer = &mut self.snapshot.connections[1];
+        for &api in apis {
+            producer.requests += 1;
+            producer.contact.asked.push(ApiUsage {
+                api: api.into(),
+                version: 0,
+                requests: 1,
+                errors: 0,
+                last_error: None,
+            });
+        }
         self.resume()
     }
 
@@ -287,7 +296,7 @@ fn a_transaction_is_held_by_its_own_silence_whatever_its_library_refreshes() {
     let endings: [fn(&mut SampledMember); 4] = [
         |member| assert!(member.silences.stop_waiting(RunId(1))),
         |member| drop(member.after_heartbeats(MAX_PAUSE_WAIT_MS / 1_000 - 70)),
-        |member| drop(member.send_as_producer("Produce v10")),
+        |member| drop(member.send_as_producer(&["Produce"])),
         |member| {
             let transaction = Arc::make_mut(&mut member.snapshot.transactions[0]);
             transaction.state = TransactionState::CompleteCommit;
@@ -302,16 +311,26 @@ fn a_transaction_is_held_by_its_own_silence_whatever_its_library_refreshes() {
             connections: vec![(BrokerId(1), ConnectionId(2))],
         };
         assert_eq!(member.after_heartbeats(65), held);
-        assert_eq!(member.send_as_producer("Metadata v12"), held);
+        assert_eq!(member.send_as_producer(&["Metadata"]), held);
         member.assert_one_problem("has sent nothing in its transaction");
         member.assert_one_problem("klar holds its timeouts for another 58 min");
 
         end(&mut member);
-        let still_held = member.send_as_producer("Metadata v12").transactional_ids;
+        let still_held = member.send_as_producer(&["Metadata"]).transactional_ids;
         assert!(!member.snapshot.runs[0].is_waited_for(), "ending {index}");
         // A write begins a new silence in a transaction that is overdue.
         assert_eq!(still_held.is_empty(), index != 2, "ending {index}");
     }
+}
+
+#[test]
+fn a_refresh_does_not_hide_the_request_before_it() {
+    let mut member = SampledMember::with_producer(PauseWait::Waiting);
+    member.after_heartbeats(70);
+    assert!(member.snapshot.runs[0].is_waited_for());
+
+    member.send_as_producer(&["TxnOffsetCommit", "Metadata"]);
+    assert!(!member.snapshot.runs[0].is_waited_for());
 }
 
 #[test]
@@ -322,7 +341,7 @@ fn a_transaction_that_times_out_beside_heartbeats_is_shown_and_leaves_a_hint() {
     member.resume();
     member.assert_one_problem("Its transaction outbox has timed out");
 
-    member.send_as_producer("EndTxn v3");
+    member.send_as_producer(&["EndTxn"]);
     member.assert_one_problem("billing.py lost a transaction during a pause");
 }
 
