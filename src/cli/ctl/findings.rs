@@ -153,14 +153,15 @@ pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), 
             health.intended.len()
         );
     }
+
+    if let Some(wait) = health.early_wait_text()
+        && !(ended || intended || problems.iter().any(DiagnosedProblem::is_counted))
+    {
+        eprintln!("{wait}");
+    } else if problems.is_empty() {
+        eprintln!("No problems.");
+    }
     if problems.is_empty() {
-        if let Some(wait) = health.early_wait_text()
-            && !(ended || intended)
-        {
-            eprintln!("{wait}");
-        } else {
-            eprintln!("No problems.");
-        }
         return Ok(());
     }
     let texts: Vec<String> = findings.map(|finding| finding.text()).collect();

@@ -258,9 +258,10 @@ fn print_problems(
 ) -> Result<(), CtlError> {
     if !outages.is_empty() {
         print_line(&format!("\n{}", outages.join("\n")))?;
+    } else if let Some(wait) = health.early_wait_text() {
+        print_line(&format!("\n{wait}"))?;
     } else if problems.is_empty() && hints.is_empty() {
-        let text = health.early_wait_text().unwrap_or("No problems.");
-        print_line(&format!("\n{text}"))?;
+        print_line("\nNo problems.")?;
         unseen_failures_note(snapshot).map_or(Ok(()), print_line)?;
     }
 

@@ -280,9 +280,13 @@ impl HealthReport {
         })
     }
 
-    /// What to print instead of "No problems." while records wait for a consumer, and the warning is not due yet.
+    /// A sentence about records that wait for a consumer, while the warning is not due yet. It begins with "No problems
+    /// so far", so a warning or an error suppresses it. Hints and advice do not.
     #[doc(hidden)]
     pub fn early_wait_text(&self) -> Option<&str> {
+        if self.problems.iter().any(DiagnosedProblem::is_counted) {
+            return None;
+        }
         self.early_wait_text.as_deref()
     }
 

@@ -35,19 +35,21 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let problems = view.problems();
     let counted = problems.iter().filter(|one| one.is_counted()).count();
     let hints = problems.iter().filter(|problem| is_hint(problem)).count();
+    let health = view.state.problems.health();
     if !view.profile().knows_requests {
         widgets::paragraph(
             ui,
             "klar does not see this cluster's requests, so it finds only what offsets show.",
         );
-    } else if counted + hints == 0 && view.state.problems.health().intended.is_empty() {
-        let health = view.state.problems.health();
+    } else if let Some(wait) = health.early_wait_text()
+        && !view.state.lesson.is_incident_open
+    {
+        widgets::paragraph(ui, wait);
+    } else if counted + hints == 0 && health.intended.is_empty() {
         let text = if view.state.lesson.is_incident_open {
             "None found. klar does not recognise every cause by itself."
         } else {
-            health
-                .early_wait_text()
-                .unwrap_or("None found in your applications.")
+            "None found in your applications."
         };
         widgets::paragraph(ui, text);
         if let Some(note) = unseen_failures_note(view.snapshot) {

@@ -1091,6 +1091,25 @@ fn a_wait_is_mentioned_before_it_becomes_a_warning() {
 }
 
 #[test]
+fn only_a_warning_or_an_error_suppresses_the_mentioned_wait() {
+    let reports = play(|snapshot, _| {
+        commit(snapshot, 7);
+        fetch_up_to(snapshot, 20);
+    });
+
+    for (severity, is_mentioned) in [
+        (ProblemSeverity::Advice, true),
+        (ProblemSeverity::Warning, false),
+        (ProblemSeverity::Error, false),
+    ] {
+        let mut report = reports[&30].clone();
+        let other = reports[&75].problems[0].clone();
+        report.problems.push(DiagnosedProblem { severity, ..other });
+        assert_eq!(report.early_wait_text().is_some(), is_mentioned);
+    }
+}
+
+#[test]
 fn a_rebalance_postpones_the_warning_and_does_not_shorten_the_mentioned_wait() {
     let reports = play(|snapshot, second| {
         commit(snapshot, 7);
