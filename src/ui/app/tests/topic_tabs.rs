@@ -43,6 +43,15 @@ fn a_topic_reopens_on_its_chosen_tab_and_a_jump_is_no_choice() {
 }
 
 #[test]
+fn a_created_topic_opens_on_overview_whichever_tab_was_chosen() {
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.choose_tab(TopicTab::Config);
+        state.open_topic_once_listed("orders".into());
+    });
+    assert!(state(&mut window).shows_overview());
+}
+
+#[test]
 fn the_header_is_one_line_and_its_tabs_never_move() {
     for size in [SIZES[2], SMALL_SCREEN_WINDOW] {
         let mut window = on_overview(&three_brokers::shop(), size);

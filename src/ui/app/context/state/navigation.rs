@@ -180,6 +180,14 @@ impl UiState {
         self.topic_to_open = Some(topic);
     }
 
+    /// A new topic opens on Overview, where its first record is sent, and not on the tab last chosen for another topic.
+    pub(super) fn open_new_topic(&mut self, topic: &str) {
+        self.open_topic(topic);
+        if !self.lesson.is_visible && self.topic_options(topic).tab.is_none() {
+            self.location.topic_tab = TopicTab::Overview;
+        }
+    }
+
     /// Opens a broker's page and selects the broker.
     pub fn open_broker(&mut self, broker: BrokerId) {
         self.go_to(ViewKey::Cluster);
