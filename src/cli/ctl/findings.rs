@@ -154,8 +154,10 @@ pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), 
         );
     }
 
+    // This list also has past findings, which the report does not know.
+    let lists_warning = problems.iter().any(DiagnosedProblem::is_counted);
     if let Some(wait) = health.early_wait_text()
-        && !(ended || intended || problems.iter().any(DiagnosedProblem::is_counted))
+        && !(ended || intended || lists_warning)
     {
         eprintln!("{wait}");
     } else if problems.is_empty() {

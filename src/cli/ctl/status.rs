@@ -256,12 +256,11 @@ fn print_problems(
     problems: &[&DiagnosedProblem],
     hints: &[&DiagnosedProblem],
 ) -> Result<(), CtlError> {
+    let early_wait = health.early_wait_text();
     if !outages.is_empty() {
         print_line(&format!("\n{}", outages.join("\n")))?;
-    } else if let Some(wait) = health.early_wait_text() {
-        print_line(&format!("\n{wait}"))?;
-    } else if problems.is_empty() && hints.is_empty() {
-        print_line("\nNo problems.")?;
+    } else if early_wait.is_some() || problems.is_empty() && hints.is_empty() {
+        print_line(&format!("\n{}", early_wait.unwrap_or("No problems.")))?;
         unseen_failures_note(snapshot).map_or(Ok(()), print_line)?;
     }
 

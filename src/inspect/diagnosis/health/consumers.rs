@@ -51,17 +51,17 @@ pub(super) struct ConsumerChecklist<'a> {
     pub early_wait: Option<EarlyWait>,
 }
 
-pub(super) struct SurveyResult {
+pub(super) struct SurveyReport {
     /// An entry for each read edge, and for each group without one.
     pub progress: Vec<TopicProgress>,
-    /// The problems that only their steps reveal.
+    /// The problems that only the consumers' steps reveal.
     pub problems: Vec<DiagnosedProblem>,
     /// The longest wait that is no problem yet.
     pub early_wait: Option<EarlyWait>,
 }
 
 impl<'a> ConsumerSurvey<'a> {
-    pub fn run(&'a self) -> SurveyResult {
+    pub fn run(&'a self) -> SurveyReport {
         let mut by_group: BTreeMap<Option<&str>, Vec<ConsumerChecklist<'_>>> = BTreeMap::new();
         for edge in self
             .graph
@@ -102,7 +102,7 @@ impl<'a> ConsumerSurvey<'a> {
             }
         }
 
-        SurveyResult {
+        SurveyReport {
             progress,
             problems,
             early_wait: early_waits.into_iter().min_by_key(|wait| wait.since),

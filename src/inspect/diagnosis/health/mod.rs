@@ -39,7 +39,7 @@ use crate::problems::{
 use crate::runs::{RunStory, add_earlier_hints, add_hints, halted_groups};
 pub(crate) use access::{OR_METADATA_ONLY, unreachable_severity};
 pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
-use consumers::{ConsumerSurvey, SurveyResult};
+use consumers::{ConsumerSurvey, SurveyReport};
 pub use doctor::ClientVerdict;
 use explanations::ProblemIndex;
 pub(crate) use explanations::{ONE_SHORT_FIX, different_subscriptions};
@@ -126,7 +126,7 @@ impl HealthReport {
             halted_groups: halted_groups(&search, &stories),
             connections,
         };
-        let SurveyResult {
+        let SurveyReport {
             mut progress,
             problems: mut candidates,
             early_wait,

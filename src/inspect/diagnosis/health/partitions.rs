@@ -196,18 +196,16 @@ pub(super) struct PartitionJudge<'a> {
     written_topics: BTreeSet<(&'a str, &'a str)>,
 }
 
-/// Faust names a changelog `GROUP-TABLE-changelog`, and Quix Streams `changelog__GROUP--STORE`.
-/// Another application's changelog is an ordinary input.
-fn is_changelog_of(group: &str, topic: &str) -> bool {
-    let begins_with_group = |name: &str, separator: &str| {
-        (name.strip_prefix(group)).is_some_and(|rest| rest.starts_with(separator))
+/// The group whose changelog has this name. Faust uses `GROUP-TABLE-changelog`, and Quix Streams
+/// `changelog__GROUP--TOPIC--STORE`. Each part may contain the separator, so the longest group counts.
+fn changelog_owner<'a>(snapshot: &ClusterSnapshot, topic: &'a str) -> Option<&'a str> {
+    let (name, separator) = match topic.strip_prefix("changelog__") {
+        Some(name) => (name, "--"),
+        None => (topic.strip_suffix("-changelog")?, "-"),
     };
 
-    let is_faust =
-        (topic.strip_suffix("-changelog")).is_some_and(|name| begins_with_group(name, "-"));
-    let is_quix =
-        (topic.strip_prefix("changelog__")).is_some_and(|name| begins_with_group(name, "--"));
-    is_faust || is_quix
+    let mut prefixes = name.rmatch_indices(separator).map(|(at, _)| &name[..at]);
+    prefixes.find(|prefix| snapshot.group(prefix).is_some())
 }
 
 impl<'a> PartitionJudge<'a> {
@@ -369,7 +367,7 @@ impl<'a> PartitionJudge<'a> {
         }
 
         // An application that has had no input since its start has not written its changelog yet.
-        is_changelog_of(&group.group, topic)
+        changelog_owner(self.search.snapshot, topic) == Some(group.group.as_str())
             || self.written_topics.contains(&(group.group.as_str(), topic))
     }
 

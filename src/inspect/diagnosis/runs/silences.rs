@@ -350,8 +350,8 @@ impl SilenceWatch {
     fn count_producer_requests(&mut self, connections: &[&ConnectionSnapshot]) -> bool {
         let counts = connections.iter().map(|open| {
             let usages = open.contact.asked.iter();
-            let own = usages.filter(|usage| !BACKGROUND_APIS.contains(&&*usage.api));
-            (open.key(), own.map(|usage| usage.requests).sum())
+            let by_program = usages.filter(|usage| !BACKGROUND_APIS.contains(&&*usage.api));
+            (open.key(), by_program.map(|usage| usage.requests).sum())
         });
         let before = std::mem::replace(&mut self.requests, counts.collect());
 

@@ -36,20 +36,22 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let counted = problems.iter().filter(|one| one.is_counted()).count();
     let hints = problems.iter().filter(|problem| is_hint(problem)).count();
     let health = view.state.problems.health();
+    // In an incident, the user looks for the cause.
+    let early_wait = if view.state.lesson.is_incident_open {
+        None
+    } else {
+        health.early_wait_text()
+    };
     if !view.profile().knows_requests {
         widgets::paragraph(
             ui,
             "klar does not see this cluster's requests, so it finds only what offsets show.",
         );
-    } else if let Some(wait) = health.early_wait_text()
-        && !view.state.lesson.is_incident_open
-    {
-        widgets::paragraph(ui, wait);
-    } else if counted + hints == 0 && health.intended.is_empty() {
+    } else if early_wait.is_some() || counted + hints == 0 && health.intended.is_empty() {
         let text = if view.state.lesson.is_incident_open {
             "None found. klar does not recognise every cause by itself."
         } else {
-            "None found in your applications."
+            early_wait.unwrap_or("None found in your applications.")
         };
         widgets::paragraph(ui, text);
         if let Some(note) = unseen_failures_note(view.snapshot) {

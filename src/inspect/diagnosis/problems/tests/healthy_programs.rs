@@ -16,6 +16,7 @@ fn a_topic_that_an_application_writes_and_never_commits_is_no_backlog() {
         ("shipping-totals-changelog", false, "orders", true),
         ("billings-totals-changelog", false, "orders", true),
         ("changelog__billing-eu--sums", false, "orders", true),
+        ("billing-eu-totals-changelog", false, "orders", true),
         ("product-changelog", false, "orders", true),
         ("totals", false, "orders", true),
         ("totals", true, "totals", true),
@@ -34,6 +35,12 @@ fn a_topic_that_an_application_writes_and_never_commits_is_no_backlog() {
             commit(&mut start, 7);
             group(&mut start).offsets[0].topic = committed_topic.into();
         }
+
+        let mut sibling = group(&mut start).clone();
+        sibling.group = "billing-eu".into();
+        sibling.members.clear();
+        sibling.offsets.clear();
+        start.groups.push(Arc::new(sibling));
 
         let reports = play(|snapshot, second| {
             if second == 0 {

@@ -180,7 +180,8 @@ impl UiState {
         self.topic_to_open = Some(topic);
     }
 
-    /// A new topic opens on Overview, where its first record is sent, and not on the tab last chosen for another topic.
+    /// Opens a created or copied topic on Overview, and not on the tab last chosen for another topic. A lesson, and an
+    /// earlier choice for this name, still decide.
     pub(super) fn open_new_topic(&mut self, topic: &str) {
         self.open_topic(topic);
         if !self.lesson.is_visible && self.topic_options(topic).tab.is_none() {
