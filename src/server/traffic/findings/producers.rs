@@ -81,6 +81,7 @@ struct NewProducers {
 struct SendAttempt {
     id: TraceId,
     connection: u64,
+    process_id: Option<u32>,
     arrived_us: u64,
     broker: BrokerId,
     written_at: Option<Range<Offset>>,
@@ -226,14 +227,22 @@ impl ProducerDetector {
         batch: &ObservedBatch<'_>,
         list: &mut FindingList,
     ) -> Option<()> {
+        // A retry often uses a new connection, and on a busy machine the process of either one may be unknown.
         let key = hash_of((
-            request.client,
+            &request.summary.client_id,
+            request.captured.address.ip(),
             &batch.topic,
             batch.partition,
             fingerprint_of(&batch.view),
         ));
         let this = send_attempt(request, batch);
         let other = self.attempts.insert(key, this.clone())?;
+        if let (Some(one), Some(another)) = (this.process_id, other.process_id)
+            && one != another
+        {
+            return None;
+        }
+
         // A delayed request may end after its retry.
         let (first, retry) = if other.arrived_us <= this.arrived_us {
             (other, this)
@@ -299,6 +308,7 @@ fn send_attempt(request: &ObservedRequest<'_>, batch: &ObservedBatch<'_>) -> Sen
     SendAttempt {
         id: request.summary.id,
         connection: request.connection,
+        process_id: request.captured.process.as_ref().map(|process| process.id),
         arrived_us: request.arrived_us(),
         broker: request.captured.broker,
         written_at: result.and_then(|p| p.offsets.clone()),

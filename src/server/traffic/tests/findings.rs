@@ -6,7 +6,9 @@ use bytes::Bytes;
 use klar_base::ids::{
     BrokerId, ProducerEpoch, ProducerId, Time, partition_by_librdkafka, partition_for_key,
 };
-use klar_model::{InjectedFault, InjectionHit, RequestEnding, RequestOrigin, TrafficFinding};
+use klar_model::{
+    ClientProcess, InjectedFault, InjectionHit, RequestEnding, RequestOrigin, TrafficFinding,
+};
 use klar_protocol::messages::{
     api_versions, consumer_group_heartbeat, create_topics, fetch, heartbeat, join_group,
     leave_group, metadata, offset_commit, produce,
@@ -335,6 +337,37 @@ fn a_duplicate_is_claimed_only_for_other_offsets_on_the_same_broker() {
         trace.see_after(100, second.produce(&batch, Ok(offset)));
         let evidence = trace.finding("retry-without-idempotence").unwrap().evidence;
         assert_eq!(evidence.contains("twice"), is_twice, "{evidence}");
+    }
+}
+
+#[test]
+fn a_retry_is_found_unless_its_process_is_known_to_be_another() {
+    let process = |id| {
+        Arc::new(ClientProcess {
+            id,
+            program: "billing.py".into(),
+            language: "Python".into(),
+        })
+    };
+
+    for (first_id, second_id, is_found) in [
+        (Some(7), Some(7), true),
+        (None, Some(7), true),
+        (Some(7), None, true),
+        (Some(7), Some(8), false),
+    ] {
+        let mut trace = TestTrace::default();
+        let batch = built(batch_at(7, 2, b"v"));
+        let mut lost = trace.connect("app", JAVA).produce(&batch, Ok(10));
+        lost.process = first_id.map(process);
+        trace.see(injected(lost, InjectedFault::DropResponse));
+
+        let mut second = trace.connect("app", JAVA).produce(&batch, Ok(12));
+        second.process = second_id.map(process);
+        trace.see_after(100, second);
+
+        let finding = trace.finding("retry-without-idempotence");
+        assert_eq!(finding.is_some(), is_found, "{first_id:?}, {second_id:?}");
     }
 }
 
