@@ -4,7 +4,7 @@
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Instant;
 
 use klar_testing::{TIMEOUT, eventually_ok};
@@ -72,6 +72,12 @@ impl RunningClient {
     /// The last of the lines that have not been read yet.
     pub fn last_line(&self) -> Option<String> {
         self.lines.try_iter().last()
+    }
+
+    /// Whether its output has ended. This discards the lines that have not been read yet.
+    pub fn has_exited(&self) -> bool {
+        self.lines.try_iter().for_each(drop);
+        self.lines.try_recv() == Err(TryRecvError::Disconnected)
     }
 
     /// Waits for this many further lines that start with `prefix`.

@@ -342,6 +342,9 @@ impl<'a> MistakeRun<'a> {
         for line in self.clients.iter().filter_map(RunningClient::last_line) {
             println!("  client: {line}");
         }
+        for client in self.clients.iter().filter(|client| client.has_exited()) {
+            println!("  client: process {} has exited", client.process_id());
+        }
     }
 }
 
