@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use super::ClientConnection;
 use crate::intercept::ConnectedClient;
 
-/// A lookup takes about a millisecond on Linux. Other systems list all processes for it, and that is where Docker Desktop
-/// runs, whose containers need the result before their first Metadata response. A late result applies to later requests.
-const MAX_LOOKUP_WAIT: Duration =
-    Duration::from_millis(if cfg!(target_os = "linux") { 50 } else { 500 });
+/// A lookup takes about a millisecond on an idle Linux, but much longer on a busy one, and on systems that list all processes
+/// for it. Going on without it makes one program look like two: a short connection ends without a process, and the traces
+/// of a long one never get it. Containers of Docker Desktop also need the result before their first Metadata response.
+const MAX_LOOKUP_WAIT: Duration = Duration::from_millis(500);
 
 impl ClientConnection<'_> {
     pub(super) async fn find_process(&self, client: &mut ConnectedClient) {
