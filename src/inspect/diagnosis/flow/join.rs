@@ -264,6 +264,13 @@ impl<'a> ClientJoiner<'a> {
         let activity = &connection.contact.activity;
         let used = activity.groups.iter().map(String::as_str);
         let mut groups: Vec<&str> = used.filter(|name| self.groups.contains_key(name)).collect();
+
+        // A refused join creates no group. Its client awaits the group as it did before the join, and so keeps its id.
+        let mut refusals = activity.refusals.iter();
+        if groups.is_empty() && refusals.any(|refusal| refusal.api == "JoinGroup") {
+            groups.extend(activity.groups.last().map(String::as_str));
+        }
+
         // A tool that describes groups looks them up, too. But they exist, and it asks for no missing topic.
         if let ([group], true) = (&activity.looked_up_groups[..], activity.groups.is_empty()) {
             let is_awaited = if self.groups.contains_key(group.as_str()) {

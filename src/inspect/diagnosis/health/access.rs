@@ -99,14 +99,11 @@ impl<'a> ClientAccess<'a> {
         unclaimed.retain(|_, connection| {
             !connection.own && !connection.contact.activity.refusals.is_empty()
         });
-        let refused_clients = access.refused_group_clients();
         for connection in unclaimed.into_values() {
             // A group whose only join was refused does not exist, so the graph may not know its connection.
             if let Some(group) = connection.contact.activity.groups.last() {
-                let client = (group.as_str(), connection.client_id.as_str());
                 let index = graph
                     .application_of_group(group)
-                    .or_else(|| refused_clients.get(&client).copied())
                     .unwrap_or_else(|| access.index_of("group", group));
                 access.applications[index].connections.push(connection);
                 continue;
@@ -123,23 +120,6 @@ impl<'a> ClientAccess<'a> {
             access.applications[index].connections.push(connection);
         }
         access
-    }
-
-    /// The application of each group and client id with a refusal. The graph leaves out those attempts of a retrying
-    /// client that ended before their process was found. They must not become a second application with the same problem.
-    fn refused_group_clients(&self) -> BTreeMap<(&'a str, &'a str), usize> {
-        let mut found = BTreeMap::new();
-        for (index, application) in self.applications.iter().enumerate() {
-            for &connection in &application.connections {
-                let activity = &connection.contact.activity;
-                if let Some(group) = activity.groups.last()
-                    && !activity.refusals.is_empty()
-                {
-                    found.insert((group.as_str(), connection.client_id.as_str()), index);
-                }
-            }
-        }
-        found
     }
 
     /// Finds or adds an application, with the id that the graph would give it.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::flow::FlowDirection;
 use crate::health::{HealthReport, HealthState};
+use crate::runs::RunTracker;
 
 /// A producer of `payments` that was refused and acknowledged so many seconds ago.
 fn producer(kind: RefusalKind, refused: &[i64], written: &[i64]) -> ClusterSnapshot {
@@ -187,27 +188,45 @@ fn a_consumer_that_exits_after_a_refused_join_is_stopped() {
     assert_eq!(states.min(), Some(HealthState::Stopped));
 }
 
-#[test]
-fn refused_joins_are_one_problem_although_the_process_of_some_is_unknown() {
-    let mut snapshot = system("payments");
-    snapshot.groups.clear();
-    snapshot.connections.clear();
+/// A connection of KafkaJS, which looks up its group and joins it on the same one.
+fn join_attempt(id: u64, program: &str, seconds: i64, has_joined: bool) -> ConnectionSnapshot {
+    let ended = has_joined.then_some(seconds);
+    let mut attempt = runs::of_program(id, (1, program), seconds + 1, ended);
+    attempt.client_id = "invoicer".into();
 
-    for (id, program, seconds) in [(1, "invoicer.js", 6), (2, "", 1)] {
-        let mut attempt = runs::of_program(id, (1, program), seconds + 1, Some(seconds));
-        attempt.client_id = "invoicer".into();
-        attempt.contact.activity.on_group_request("billing");
-        attempt.contact.activity.on_refused(RequestRefusal {
+    let activity = &mut attempt.contact.activity;
+    activity.on_group_lookup("billing");
+    if has_joined {
+        activity.on_group_request("billing");
+        activity.on_refused(RequestRefusal {
             api: "JoinGroup".into(),
             error: "INVALID_SESSION_TIMEOUT".into(),
             kind: RefusalKind::Final,
             ..RequestRefusal::at(ago(seconds))
         });
-        snapshot.gone.push(attempt);
     }
+    attempt
+}
 
-    let text = only(&snapshot).text;
-    assert!(text.starts_with("2 JoinGroup requests"), "{text}");
+/// If the id changed, the problem's old id would be held as a second card.
+#[test]
+fn refused_joins_keep_one_id_during_an_attempt_and_without_a_process() {
+    for program in ["invoicer.js", ""] {
+        for (has_joined, count) in [(true, "3 JoinGroup"), (false, "2 JoinGroup")] {
+            let attempts = vec![
+                join_attempt(1, "invoicer.js", 11, true),
+                join_attempt(2, program, 6, true),
+                join_attempt(3, program, 1, has_joined),
+            ];
+            let mut snapshot = runs::tracked(&mut RunTracker::default(), attempts);
+            snapshot.groups.clear();
+
+            let problem = only(&snapshot);
+            let id = "refused-request/group:billing//INVALID_SESSION_TIMEOUT";
+            assert_eq!(problem.id, id, "{program:?}, {has_joined}");
+            assert!(problem.text.starts_with(count), "{}", problem.text);
+        }
+    }
 }
 
 #[test]
