@@ -79,7 +79,9 @@ impl Billing {
     /// What a member has not committed when a rebalance begins may or may not be read again.
     fn wait_for_commits(&self, offset: i64, partitions: usize) {
         self.wait_until("the commits", |now| {
-            let offsets = now.group("billing").unwrap().offsets.iter();
+            // A story follows the brokers' reports, which may be ahead of the first snapshot with the group.
+            let group = now.group("billing").into_iter();
+            let offsets = group.flat_map(|group| &group.offsets);
             offsets.filter(|at| at.committed == Offset(offset)).count() == partitions
         });
     }
