@@ -230,6 +230,11 @@ impl App {
         &mut self.state
     }
 
+    /// Whether a dialog has just opened, and may still move. A test must not aim a click at it yet.
+    pub fn is_centring_dialog(&self) -> bool {
+        self.dialogs.is_centring()
+    }
+
     /// Saves the window's size, in points.
     pub fn set_window_size(&mut self, size: [f32; 2]) {
         self.state.preferences.window = size;

@@ -118,10 +118,13 @@ pub fn draw(ui: &mut Ui, app: &mut App) {
 }
 
 /// Steps the window until it passes the test. On a timeout it prints the texts on screen.
+///
+/// It also waits until a new dialog has its place. On a busy machine, content from other threads arrives within the
+/// dialog's first frames, and the dialog would then move away from under the next click.
 #[track_caller]
 pub fn step_until(window: &mut Window, what: &str, mut test: impl FnMut(&mut Window) -> bool) {
     klar_testing::eventually_ok(what, || {
-        if test(window) {
+        if !window.state().is_centring_dialog() && test(window) {
             return Ok(());
         }
         let shown = screen_text(window);

@@ -51,6 +51,11 @@ pub struct DialogHost {
 }
 
 impl DialogHost {
+    /// Whether the open dialog is still being centred, so that its widgets may move in the next frame.
+    pub fn is_centring(&self) -> bool {
+        (1..SIZING_FRAMES).contains(&self.anchor.frames)
+    }
+
     /// Draws the open dialog, if any.
     pub fn draw(&mut self, ctx: &Context, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
         self.close_on_success(view);
