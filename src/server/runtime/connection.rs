@@ -133,7 +133,7 @@ pub fn serve(
         } else {
             connection.serve_requests(&mut client, &mut reader).await
         };
-        Box::pin(connection.report_end(&mut client, reason)).await;
+        Box::pin(connection.report_end(&client, reason)).await;
     }
 }
 
@@ -159,7 +159,7 @@ struct ClientConnection<'a> {
 
 impl ClientConnection<'_> {
     /// Reports to the broker that the connection has ended, and why.
-    async fn report_end(&self, client: &mut ConnectedClient, reason: DisconnectReason) {
+    async fn report_end(&self, client: &ConnectedClient, reason: DisconnectReason) {
         if client.requests == 0 && reason.is_rejection() {
             self.find_process(client).await;
         }

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klar_model::ConnectionOwner;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
@@ -13,33 +14,36 @@ use super::ClientConnection;
 use crate::intercept::ConnectedClient;
 
 /// A lookup takes about a millisecond on an idle Linux, but much longer on a busy one, and on systems that list all processes
-/// for it. Going on without it makes one program look like two: a short connection ends without a process, and the traces
-/// of a long one never get it. Containers of Docker Desktop also need the result before their first Metadata response.
+/// for it. A later result applies only to later requests, so a short connection ends without a process, and one program
+/// looks like two. Containers of Docker Desktop also need the result before their first Metadata response.
 const MAX_LOOKUP_WAIT: Duration = Duration::from_millis(500);
 
 impl ClientConnection<'_> {
-    pub(super) async fn find_process(&self, client: &mut ConnectedClient) {
+    pub(super) async fn find_process(&self, client: &ConnectedClient) {
         let local = self.stream.local_addr().ok();
         let lookup = local.and_then(|local| self.driver.interceptor.announce(client, local));
         let Some(mut lookup) = lookup else {
             return;
         };
 
-        // Driving fails only after a crash, when it no longer matters.
         let id = client.connection;
-        match timeout(MAX_LOOKUP_WAIT, &mut lookup).await {
-            Ok(Ok(owner)) => {
-                client.process = owner.process();
-                let _ = self
-                    .driver
-                    .drive(|broker, _| broker.on_owner_found(id, &owner));
+        let driver = Rc::clone(self.driver);
+        let client_process = Rc::clone(&client.process);
+        let on_found = move |owner: ConnectionOwner| {
+            if let Some(process) = owner.process() {
+                client_process.get_or_init(|| process);
             }
+            // Driving fails only after a crash, when it no longer matters.
+            let _ = driver.drive(|broker, _| broker.on_owner_found(id, &owner));
+        };
+
+        match timeout(MAX_LOOKUP_WAIT, &mut lookup).await {
+            Ok(Ok(owner)) => on_found(owner),
             Ok(Err(_)) => {}
             Err(_) => {
-                let driver = Rc::clone(self.driver);
                 spawn_local(async move {
                     if let Ok(owner) = lookup.await {
-                        let _ = driver.drive(|broker, _| broker.on_owner_found(id, &owner));
+                        on_found(owner);
                     }
                 });
             }

@@ -2,7 +2,9 @@
 //!
 //! The connection's proven identity decides. A client id only tells one kind of klar's own clients from another.
 
+use std::cell::OnceCell;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,8 +34,8 @@ pub struct ConnectedClient {
     pub origin: RequestOrigin,
     /// How many requests it has sent.
     pub requests: u64,
-    /// Set if it was found before the first request was served.
-    pub process: Option<Arc<ClientProcess>>,
+    /// Usually set before the first request is served. The task that awaits a late lookup shares it.
+    pub process: Rc<OnceCell<Arc<ClientProcess>>>,
 }
 
 impl ConnectedClient {
@@ -43,7 +45,7 @@ impl ConnectedClient {
             address,
             origin: RequestOrigin::Application,
             requests: 0,
-            process: None,
+            process: Rc::default(),
         }
     }
 

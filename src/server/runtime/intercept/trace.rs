@@ -147,7 +147,7 @@ impl RequestInterceptor {
             connection: client.connection,
             address: client.address,
             origin: client.origin,
-            process: client.process.clone(),
+            process: client.process.get().cloned(),
             position: client.requests,
             request: frame.clone(),
             response: None,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_broker::{BrokerConfig, BrokerListener};
-use klar_model::{Durability, HeldMessage};
+use klar_model::{ClientProcess, ConnectionOwner, Durability, HeldMessage};
 use klar_protocol::messages::api_versions::ApiVersionsRequest;
 use klar_protocol::request::RequestHeader;
 use klar_protocol::{ApiKey, WireWriter};
@@ -20,8 +20,8 @@ use tokio::time::timeout;
 use super::*;
 use crate::identity_proof::{MAX_PROOF_BYTES, ProofTime, verify_proof};
 use crate::{
-    BrokerExit, BrokerReport, BrokerThread, BrokerThreadConfig, BrokerThreadEvent, ReservedPort,
-    StorageMode, TimeScale,
+    BrokerExit, BrokerReport, BrokerThread, BrokerThreadConfig, BrokerThreadEvent, InterceptorLink,
+    ReservedPort, StorageMode, TimeScale, TraceInterest, TraceMessage, trace_channel,
 };
 
 const PEER: BrokerId = BrokerId(2);
@@ -365,6 +365,12 @@ async fn accept_broker(listener: &TcpListener) -> TcpStream {
 
 /// A broker on its own thread, with in-memory storage.
 fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
+    intercepted_broker(InterceptorLink::default())
+}
+
+fn intercepted_broker(
+    interceptor: InterceptorLink,
+) -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
     let (port, listeners) = ReservedPort::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let listen = port.address();
     let (reports, report_receiver) = mpsc::channel(100);
@@ -383,7 +389,7 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
         time_scales: watch::channel(TimeScale::real_time()).1,
         rests: crate::RestBoard::new(1),
         unreported_decisions: Default::default(),
-        interceptor: crate::InterceptorLink::default(),
+        interceptor,
         listeners,
         opened_at: port.opened_at(),
         tls_servers: BTreeMap::new(),
@@ -435,6 +441,54 @@ fn api_versions() -> Vec<Bytes> {
     };
     request.encode(&mut writer, 3).unwrap();
     writer.finish_frame()
+}
+
+#[test]
+fn a_process_that_is_found_late_is_in_the_traces_of_later_requests() {
+    run(async {
+        let (traces, traced) = trace_channel();
+        traced.set_interest(TraceInterest {
+            is_watched: true,
+            includes_brokers: false,
+        });
+        let (new_connections, lookups) = std::sync::mpsc::sync_channel(1);
+        let (mut broker, mut report_receiver, port) = intercepted_broker(InterceptorLink {
+            traces: Some(traces),
+            new_connections: Some(new_connections),
+            ..InterceptorLink::default()
+        });
+
+        let mut stream = TcpStream::connect(port.address()).await.unwrap();
+        let mut traced_process = async || {
+            stream.write_all(&api_versions().concat()).await.unwrap();
+            read(&mut stream).await;
+            loop {
+                let deadline = std::time::Instant::now() + TIMEOUT;
+                if let TraceMessage::Request(request) = traced.receive(Some(deadline)).unwrap() {
+                    return request.process;
+                }
+            }
+        };
+        assert_eq!(traced_process().await, None);
+
+        let process = Arc::new(ClientProcess {
+            id: 7,
+            program: "billing.py".into(),
+            language: "Python".into(),
+        });
+        let reply = lookups.recv_timeout(TIMEOUT).unwrap().reply.unwrap();
+        reply
+            .send(ConnectionOwner::Process(Arc::clone(&process)))
+            .unwrap();
+
+        // The broker's thread may take the next request before the lookup's result.
+        let found = async { while traced_process().await.as_ref() != Some(&process) {} };
+        timeout(TIMEOUT, found).await.unwrap();
+
+        broker.kill();
+        wait_for_exit(&mut report_receiver).await;
+        broker.join();
+    });
 }
 
 #[test]
