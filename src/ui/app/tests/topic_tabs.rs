@@ -8,10 +8,11 @@ use klar_app::context::state::{FormPanel, SelectedItem, TopicTab, UiState};
 use klar_app::features::produce::form::FieldEncoding;
 use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::BrokerId;
+use klar_base::wall_clock::WallTime;
 use klar_model::{Command, ConfigValue};
 
 use crate::cluster::palette;
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
     SIZES, SMALL_SCREEN_WINDOW, Window, a_second_later, open, press_on_view, save_and_check,
     selected, state, type_over,
@@ -49,6 +50,24 @@ fn a_created_topic_opens_on_overview_whichever_tab_was_chosen() {
         state.open_topic_once_listed("orders".into());
     });
     assert!(state(&mut window).shows_overview());
+}
+
+#[test]
+fn a_topic_that_is_created_again_forgets_its_tab_and_a_lesson_opens_its_log() {
+    let snapshot = Fixture::shop().at(NOW_MS);
+    for (has_lesson, tab) in [(false, TopicTab::Overview), (true, TopicTab::Log)] {
+        let mut state = UiState::default();
+        state.open_topic("orders");
+        state.choose_tab(TopicTab::Config);
+        state.open_topic("payments");
+        state.choose_tab(TopicTab::Overview);
+
+        state.lesson.is_visible = has_lesson;
+        state.open_topic_once_listed("orders".into());
+        state.observe(WallTime::from_ms(NOW_MS), &snapshot);
+        assert_eq!(state.tab(), Some(tab));
+        assert_eq!(state.topic_options("orders").tab, None);
+    }
 }
 
 #[test]

@@ -180,11 +180,15 @@ impl UiState {
         self.topic_to_open = Some(topic);
     }
 
-    /// Opens a created or copied topic on Overview, and not on the tab last chosen for another topic. A lesson, and an
-    /// earlier choice for this name, still decide.
+    /// Opens a created or copied topic on Overview, and not on the tab that was chosen for another topic, even one with
+    /// this name. A lesson still decides.
     pub(super) fn open_new_topic(&mut self, topic: &str) {
+        let mut options = self.topic_options(topic);
+        options.tab = None;
+        self.set_topic_options(topic, options);
+
         self.open_topic(topic);
-        if !self.lesson.is_visible && self.topic_options(topic).tab.is_none() {
+        if !self.lesson.is_visible {
             self.location.topic_tab = TopicTab::Overview;
         }
     }
