@@ -1,4 +1,5 @@
 //! The topics that Kafka Streams and Kafka Connect keep for themselves. Flow, Activity, runs and problems fold them.
+//! Flow also folds those of Faust and Quix Streams, which only their names reveal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,10 @@ pub(crate) const STREAMS_SUFFIXES: [&str; 4] = [
     "-subscription-registration-topic",
     "-subscription-response-topic",
 ];
+
+/// How Quix Streams begins the names of its internal topics, such as `changelog__GROUP--TOPIC--STORE`.
+const QUIX_CHANGELOG_PREFIX: &str = "changelog__";
+const QUIX_REPARTITION_PREFIX: &str = "repartition__";
 
 const STREAMS_ASSIGNOR: &str = "stream";
 
@@ -79,8 +84,7 @@ impl<'a> FrameworkTopics<'a> {
                 .is_some()
     }
 
-    /// What `look_up` finds for the group that owns the topic. A Streams application's group is its `application.id`,
-    /// and the longest one that begins the name counts.
+    /// What `look_up` finds for the group that owns the topic. A Streams application's group is its `application.id`.
     pub(super) fn find_owner<T>(
         &self,
         topic: &str,
@@ -89,10 +93,29 @@ impl<'a> FrameworkTopics<'a> {
         if let Some(cluster) = self.connect_storage.get(topic) {
             return look_up(cluster);
         }
-        let rest = STREAMS_SUFFIXES
-            .iter()
-            .find_map(|suffix| topic.strip_suffix(suffix))?;
-        rest.rmatch_indices('-')
-            .find_map(|(at, _)| look_up(&rest[..at]))
+        possible_owners(topic).find_map(look_up)
     }
+}
+
+/// The groups that an internal topic's name may contain. Each part of the name may contain the separator, so the longest
+/// group comes first.
+fn possible_owners(topic: &str) -> impl Iterator<Item = &str> {
+    let quix_name = [QUIX_CHANGELOG_PREFIX, QUIX_REPARTITION_PREFIX]
+        .iter()
+        .find_map(|prefix| topic.strip_prefix(prefix));
+    let streams_name = STREAMS_SUFFIXES
+        .iter()
+        .find_map(|suffix| topic.strip_suffix(suffix));
+    let (name, separator) = match quix_name {
+        Some(name) => (name, "--"),
+        None => (streams_name.unwrap_or_default(), "-"),
+    };
+
+    name.rmatch_indices(separator).map(|(at, _)| &name[..at])
+}
+
+/// The groups whose changelog may have this name, the longest first. Faust names its changelogs as Kafka Streams does.
+pub(crate) fn changelog_owners(topic: &str) -> impl Iterator<Item = &str> {
+    let is_changelog = topic.starts_with(QUIX_CHANGELOG_PREFIX) || topic.ends_with("-changelog");
+    possible_owners(topic).filter(move |_| is_changelog)
 }

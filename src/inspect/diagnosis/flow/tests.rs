@@ -304,6 +304,21 @@ fn a_streams_application_is_joined_by_name_and_owns_its_internal_topics() {
 }
 
 #[test]
+fn a_quix_application_owns_the_topics_that_are_named_after_its_group() {
+    let mut system = TestSystem::with_topics(&[
+        "changelog__other--views--default",
+        "changelog__totals--views--default",
+        "repartition__totals--views--user",
+        "views",
+    ]);
+    system.consume(("rdkafka", Some((1, "totals.py"))), "totals", "views");
+
+    let topics = system.graph().topics;
+    let owners = Vec::from_iter(topics.iter().map(|topic| topic.internal_to));
+    assert_eq!(owners, [None, Some(0), Some(0), None]);
+}
+
+#[test]
 fn a_stopped_producer_stays_for_a_while_and_an_empty_group_as_long_as_its_offsets() {
     let mut system = TestSystem::with_topics(&["a"]);
     system.produce(("rdkafka", Some((1, "kcat"))), "a");

@@ -15,6 +15,7 @@ use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working
 use super::early_wait::{EARLY_WAIT_THRESHOLD_MS, PendingWait};
 use super::{HealthState, PartitionProgress};
 use crate::deliveries::with_unlisted;
+use crate::flow::changelog_owners;
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, has_never_committed};
 use crate::problems::stuck::{MAX_COMPARED_PARTITIONS, RepeatedRecord, repeated_record};
 use crate::runs::{RunStory, stalled_groups};
@@ -196,18 +197,6 @@ pub(super) struct PartitionJudge<'a> {
     written_topics: BTreeSet<(&'a str, &'a str)>,
 }
 
-/// The group whose changelog has this name. Faust uses `GROUP-TABLE-changelog`, and Quix Streams
-/// `changelog__GROUP--TOPIC--STORE`. Each part may contain the separator, so the longest group counts.
-fn changelog_owner<'a>(snapshot: &ClusterSnapshot, topic: &'a str) -> Option<&'a str> {
-    let (name, separator) = match topic.strip_prefix("changelog__") {
-        Some(name) => (name, "--"),
-        None => (topic.strip_suffix("-changelog")?, "-"),
-    };
-
-    let mut prefixes = name.rmatch_indices(separator).map(|(at, _)| &name[..at]);
-    prefixes.find(|prefix| snapshot.group(prefix).is_some())
-}
-
 impl<'a> PartitionJudge<'a> {
     pub fn new(search: &'a ProblemSearch<'a>, stories: &'a [RunStory<'a>]) -> PartitionJudge<'a> {
         let snapshot = search.snapshot;
@@ -367,7 +356,8 @@ impl<'a> PartitionJudge<'a> {
         }
 
         // An application that has had no input since its start has not written its changelog yet.
-        changelog_owner(self.search.snapshot, topic) == Some(group.group.as_str())
+        let owner = changelog_owners(topic).find(|name| self.search.snapshot.group(name).is_some());
+        owner == Some(group.group.as_str())
             || self.written_topics.contains(&(group.group.as_str(), topic))
     }
 
