@@ -97,6 +97,37 @@ fn ended_scripts_keep_their_stories() {
     wait_for(&klar, "status", "No problems.");
 }
 
+/// The wait is mentioned from 25 s on, and becomes a warning after 75 s.
+#[test]
+fn a_hanging_script_is_mentioned_before_its_warning_and_named_in_it() {
+    let klar = ClusterUnderTest::start("runs-hanging", 1, &[]);
+    ctl(&klar, "topics create orders --partitions 1");
+    for value in ["a", "b", "c", "d"] {
+        ctl(&klar, &format!("produce orders --value {value}"));
+    }
+    let code = "record = next(records(**{'enable.auto.commit': False}))\nconsumer.commit(record, asynchronous=False)\ninput()";
+    let _hanging = RunningClient::start(&mut script(&klar, "mailer", code));
+
+    let expect_wait = |opening: &str| {
+        let sentence = format!("{opening} mailer has not committed further in orders-0");
+        wait_for(&klar, "status", &sentence);
+        let note = String::from_utf8(klar.ctl(&["findings"]).stderr).unwrap();
+        assert!(note.starts_with(&sentence), "{note}");
+    };
+    expect_wait("No problems so far, but");
+
+    let code = "c = Consumer({**config, 'group.id': 'typo'})\nc.subscribe(['odrers'])\nwhile True: c.poll(1)";
+    let _mistaken = RunningClient::start(&mut script(&klar, "typo", code));
+    expect_wait("Not a problem yet:");
+
+    wait_for(
+        &klar,
+        "status",
+        "Records are waiting for mailer (client mailer.py",
+    );
+    wait_for(&klar, "findings", "client    mailer.py");
+}
+
 #[test]
 fn a_minimum_fetch_size_is_named_while_the_records_wait() {
     let klar = ClusterUnderTest::start("runs-minimum", 1, &[]);

@@ -11,6 +11,7 @@ use klar_diagnosis::problems::{
 use klar_model::{ClusterSnapshot, RememberedStep, TrafficFinding, long_position, one_line};
 use serde::Serialize;
 
+use super::status::client_of;
 use super::traffic::older_klar_error;
 use crate::cli::control_client::fetch_snapshot;
 use crate::cli::error::CtlError;
@@ -29,6 +30,9 @@ struct PrintedFinding<'a> {
     step: Option<String>,
     #[serde(skip)]
     ended_at: Option<WallTime>,
+    /// The client as `status` names it. The JSON keeps the id that it has sent.
+    #[serde(skip)]
+    client: &'a str,
 }
 
 #[derive(Serialize)]
@@ -40,6 +44,7 @@ struct LinkedRecord<'a> {
 
 impl<'a> PrintedFinding<'a> {
     fn new(
+        snapshot: &'a ClusterSnapshot,
         problem: &'a DiagnosedProblem,
         step: Option<RememberedStep>,
         ended: bool,
@@ -85,6 +90,7 @@ impl<'a> PrintedFinding<'a> {
             topics: problem.subject.topics().collect(),
             application,
             step,
+            client: client_of(snapshot, &problem.subject).unwrap_or_default(),
             ended_at: ended.then_some(problem.last_seen),
         }
     }
@@ -100,7 +106,7 @@ impl<'a> PrintedFinding<'a> {
         let rows = [
             ("severity", self.severity.name()),
             ("ended", &ended_at),
-            ("client", dash_if_empty(&finding.client_id)),
+            ("client", dash_if_empty(self.client)),
             ("topic", &self.topics.join(", ")),
             ("group", finding.group.as_deref().unwrap_or_default()),
             ("evidence", &finding.evidence),
@@ -141,7 +147,12 @@ pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), 
         with_past_findings(health.problems.clone(), &snapshot, snapshot.time)
     };
     let mut findings = problems.iter().map(|problem| {
-        PrintedFinding::new(problem, step_of(&snapshot, &health, &problem.id), ended)
+        PrintedFinding::new(
+            &snapshot,
+            problem,
+            step_of(&snapshot, &health, &problem.id),
+            ended,
+        )
     });
 
     if json {
@@ -156,8 +167,8 @@ pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), 
 
     // This list also has past findings, which the report does not know.
     let lists_warning = problems.iter().any(DiagnosedProblem::is_counted);
-    if let Some(wait) = health.early_wait_text()
-        && !(ended || intended || lists_warning)
+    if let Some(wait) = health.early_wait_text(lists_warning)
+        && !(ended || intended)
     {
         eprintln!("{wait}");
     } else if problems.is_empty() {

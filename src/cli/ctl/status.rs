@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::id_or_program;
-use klar_diagnosis::health::{HealthReport, StepOutcome, worst};
+use klar_diagnosis::health::{HealthReport, StepOutcome, TopicProgress};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, NO_REQUESTS, ProblemSubject};
 use klar_diagnosis::rack_risks;
 use klar_diagnosis::runs::{RunReport, is_hint, recent_runs, unseen_failures_note};
@@ -139,11 +139,24 @@ fn print_brokers(
         .try_for_each(|risk| print_line(&format!("\n{}", risk.sentence)))
 }
 
+/// The entry of the topic on which an application does worst. Among equals, its internal topics come last.
+fn worst_topic<'a>(health: &'a HealthReport, application: &str) -> Option<&'a TopicProgress> {
+    let graph = &health.graph;
+    health.of_application(application).min_by_key(|entry| {
+        let index = entry
+            .topic
+            .as_ref()
+            .and_then(|name| graph.topic_index(name));
+        let is_internal = index.is_some_and(|index| graph.topics[index].internal_to.is_some());
+        (entry.state, is_internal)
+    })
+}
+
 /// Prints each application with the topic on which it does worst, the worst application first.
 fn print_applications(health: &HealthReport) -> Result<(), CtlError> {
     let graph = &health.graph;
     let mut listed = Vec::from_iter(graph.applications.iter().filter_map(|application| {
-        let progress = worst(health.of_application(&application.id))?;
+        let progress = worst_topic(health, &application.id)?;
         let is_listed = !application.is_stopped || progress.state.needs_attention();
         is_listed.then_some((&application.name, progress))
     }));
@@ -228,13 +241,21 @@ fn title_with_subject(title: &str, subject: &ProblemSubject) -> String {
     format!("{title} ({})", missing.join(", "))
 }
 
-/// A default client id is replaced by the program, if the problem is about only one.
 fn title_of(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> String {
     if is_hint(problem) {
         return problem.title.clone();
     }
 
     let mut subject = problem.subject.clone();
+    subject.client_id = client_of(snapshot, &subject).map(str::to_owned);
+    title_with_subject(&problem.title, &subject)
+}
+
+/// A problem's client. A default client id is replaced by the program, if the problem is about only one.
+pub(super) fn client_of<'a>(
+    snapshot: &'a ClusterSnapshot,
+    subject: &'a ProblemSubject,
+) -> Option<&'a str> {
     let connections = snapshot.connections.iter().chain(&snapshot.gone);
     let own = connections.filter(|connection| {
         subject
@@ -243,10 +264,7 @@ fn title_of(snapshot: &ClusterSnapshot, problem: &DiagnosedProblem) -> String {
     });
     let programs = BTreeSet::from_iter(own.filter_map(ConnectionSnapshot::program));
     let program = programs.first().copied().filter(|_| programs.len() == 1);
-    subject.client_id = subject
-        .client_id
-        .map(|id| id_or_program(&id, program).to_owned());
-    title_with_subject(&problem.title, &subject)
+    Some(id_or_program(subject.client_id.as_deref()?, program))
 }
 
 fn print_problems(
@@ -256,11 +274,12 @@ fn print_problems(
     problems: &[&DiagnosedProblem],
     hints: &[&DiagnosedProblem],
 ) -> Result<(), CtlError> {
-    let early_wait = health.early_wait_text();
     if !outages.is_empty() {
         print_line(&format!("\n{}", outages.join("\n")))?;
-    } else if early_wait.is_some() || problems.is_empty() && hints.is_empty() {
-        print_line(&format!("\n{}", early_wait.unwrap_or("No problems.")))?;
+    } else if let Some(wait) = health.early_wait_text(!problems.is_empty()) {
+        print_line(&format!("\n{wait}"))?;
+    } else if problems.is_empty() && hints.is_empty() {
+        print_line("\nNo problems.")?;
         unseen_failures_note(snapshot).map_or(Ok(()), print_line)?;
     }
 

@@ -20,6 +20,7 @@ pub(super) struct PendingWait {
 #[derive(Debug, Clone)]
 pub(super) struct EarlyWait {
     pub since: Time,
+    /// Begins with the group's name.
     pub text: String,
 }
 
@@ -43,7 +44,7 @@ impl ConsumerChecklist<'_> {
 
         search.refresh_durations();
         let text = format!(
-            "No problems so far, but {} {symptom} for {}, with {records} waiting. klar warns after {}.",
+            "{} {symptom} for {}, with {records} waiting. klar warns after {}.",
             one_line(group),
             search.duration_since(since),
             duration_text(limit_ms.unsigned_abs() * 1_000)

@@ -71,7 +71,7 @@ pub struct HealthReport {
     pub ended: Vec<DiagnosedProblem>,
     /// When the report may change although the snapshot does not, in cluster time.
     pub next_check: Option<Time>,
-    early_wait_text: Option<String>,
+    early_wait: Option<String>,
     /// Indexes into `progress`, by group and topic.
     by_group: Vec<usize>,
     /// Indexes into `progress`, by topic.
@@ -154,7 +154,7 @@ impl HealthReport {
             .chain([&search])
             .filter_map(ProblemSearch::next_check);
         HealthReport {
-            early_wait_text: early_wait.map(|wait| wait.text),
+            early_wait: early_wait.map(|wait| wait.text),
             ..HealthReport::indexed(graph, progress, problems, next_checks.min())
         }
     }
@@ -183,7 +183,7 @@ impl HealthReport {
             intended: Vec::new(),
             ended: Vec::new(),
             next_check,
-            early_wait_text: None,
+            early_wait: None,
             by_group,
             by_topic,
         }
@@ -280,14 +280,16 @@ impl HealthReport {
         })
     }
 
-    /// A sentence about records that wait for a consumer, while the warning is not due yet. It begins with "No problems
-    /// so far", so a warning or an error suppresses it. Hints and advice do not.
+    /// A sentence about records that wait for a consumer, while the warning is not due yet. It may claim that there are
+    /// no problems only if it is not shown beside a warning or an error.
     #[doc(hidden)]
-    pub fn early_wait_text(&self) -> Option<&str> {
-        if self.problems.iter().any(DiagnosedProblem::is_counted) {
-            return None;
-        }
-        self.early_wait_text.as_deref()
+    pub fn early_wait_text(&self, is_beside_warning: bool) -> Option<String> {
+        let opening = if is_beside_warning {
+            "Not a problem yet:"
+        } else {
+            "No problems so far, but"
+        };
+        Some(format!("{opening} {}", self.early_wait.as_ref()?))
     }
 
     pub fn problem(&self, id: &str) -> Option<&DiagnosedProblem> {

@@ -40,18 +40,20 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let early_wait = if view.state.lesson.is_incident_open {
         None
     } else {
-        health.early_wait_text()
+        health.early_wait_text(counted > 0)
     };
     if !view.profile().knows_requests {
         widgets::paragraph(
             ui,
             "klar does not see this cluster's requests, so it finds only what offsets show.",
         );
-    } else if early_wait.is_some() || counted + hints == 0 && health.intended.is_empty() {
+    } else if let Some(wait) = early_wait {
+        widgets::paragraph(ui, &wait);
+    } else if counted + hints == 0 && health.intended.is_empty() {
         let text = if view.state.lesson.is_incident_open {
             "None found. klar does not recognise every cause by itself."
         } else {
-            early_wait.unwrap_or("None found in your applications.")
+            "None found in your applications."
         };
         widgets::paragraph(ui, text);
         if let Some(note) = unseen_failures_note(view.snapshot) {

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::*;
+use klar_diagnosis::health::HealthMonitor;
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::groups::{group, member};
-use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, shows};
 
 fn add_advice(snapshot: &mut ClusterSnapshot) {
     let finding = TrafficFinding {
@@ -252,6 +253,42 @@ fn advice_is_no_problem_and_is_found_from_its_connection_and_from_traffic() {
     click(&mut window, "Advice 1");
     window.get_by_label("None found in your applications.");
     window.get_by_label("Set linger.ms=5.");
+}
+
+/// `invoices` has not committed for 30 s, although records wait.
+fn add_early_wait(snapshot: &mut ClusterSnapshot) {
+    let invoicer = member("invoicer", &["orders"], &[("orders", &[0, 1, 2])]);
+    let mut invoices = group("invoices", vec![invoicer]);
+    crate::groups::commit(snapshot, &mut invoices, "orders", |_| 5);
+    for offset in &mut invoices.offsets {
+        offset.at = Time::from_ms(NOW_MS - 30_000);
+    }
+    snapshot.groups.push(Arc::new(invoices));
+    snapshot.groups.sort_by(|a, b| a.group.cmp(&b.group));
+
+    let mut monitor = HealthMonitor::default();
+    let now = snapshot.time;
+    for seconds_ago in (0..=30).rev() {
+        snapshot.time = now.plus_ms(-1_000 * seconds_ago);
+        monitor.observe(snapshot);
+    }
+}
+
+#[test]
+fn an_early_wait_is_mentioned_with_and_without_a_warning() {
+    let without_groups = Fixture::shop();
+    without_groups.edit(|snapshot| snapshot.groups.clear());
+
+    for (fixture, opening) in [
+        (without_groups, "No problems so far, but"),
+        (with_mistakes(), "Not a problem yet:"),
+    ] {
+        fixture.add_edit(add_early_wait);
+        let mut window = open(&fixture, SIZES[0], true, |_| {});
+        crate::cluster::palette(&mut window, "show problems");
+        window.get_by_label_contains(&format!("{opening} invoices has not committed further"));
+        assert!(!shows(&window, "None found"));
+    }
 }
 
 #[test]

@@ -1085,27 +1085,8 @@ fn a_wait_is_mentioned_before_it_becomes_a_warning() {
         let expected = (25..75).contains(second).then(|| {
             format!("No problems so far, but billing has not committed further in payments-0 for {second} s, with 43 records waiting. klar warns after 75 s.")
         });
-        assert_eq!(report.early_wait_text(), expected.as_deref());
+        assert_eq!(report.early_wait_text(false), expected);
         assert_eq!(report.problems.is_empty(), *second < 75);
-    }
-}
-
-#[test]
-fn only_a_warning_or_an_error_suppresses_the_mentioned_wait() {
-    let reports = play(|snapshot, _| {
-        commit(snapshot, 7);
-        fetch_up_to(snapshot, 20);
-    });
-
-    for (severity, is_mentioned) in [
-        (ProblemSeverity::Advice, true),
-        (ProblemSeverity::Warning, false),
-        (ProblemSeverity::Error, false),
-    ] {
-        let mut report = reports[&30].clone();
-        let other = reports[&75].problems[0].clone();
-        report.problems.push(DiagnosedProblem { severity, ..other });
-        assert_eq!(report.early_wait_text().is_some(), is_mentioned);
     }
 }
 
@@ -1119,7 +1100,7 @@ fn a_rebalance_postpones_the_warning_and_does_not_shorten_the_mentioned_wait() {
         }
     });
 
-    let text = reports[&90].early_wait_text().unwrap();
+    let text = reports[&90].early_wait_text(false).unwrap();
     assert!(text.contains("for 90 s"), "{text}");
     assert!(text.ends_with("klar warns after 95 s."), "{text}");
     assert!(!reports[&95].problems.is_empty());
@@ -1145,7 +1126,7 @@ fn a_wait_is_not_mentioned_if_no_warning_would_follow() {
 
     for (case, scenario) in scenarios {
         for (second, report) in play(scenario).range(60..) {
-            assert_eq!(report.early_wait_text(), None, "{case}, at {second} s");
+            assert_eq!(report.early_wait_text(false), None, "{case}, at {second} s");
         }
     }
 }
