@@ -240,6 +240,10 @@ impl ProducerDetector {
         if let (Some(one), Some(another)) = (this.process_id, other.process_id)
             && one != another
         {
+            // Two workers may send the same batch at once, and the one that failed is still going to retry.
+            if other.retry_cause.is_some() {
+                self.attempts.insert(key, other);
+            }
             return None;
         }
 

@@ -368,6 +368,13 @@ fn a_retry_is_found_unless_its_process_is_known_to_be_another() {
 
         let finding = trace.finding("retry-without-idempotence");
         assert_eq!(finding.is_some(), is_found, "{first_id:?}, {second_id:?}");
+
+        if !is_found {
+            let mut retry = trace.connect("app", JAVA).produce(&batch, Ok(14));
+            retry.process = first_id.map(process);
+            trace.see_after(100, retry);
+            assert!(trace.finding("retry-without-idempotence").is_some());
+        }
     }
 }
 
