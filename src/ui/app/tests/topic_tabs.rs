@@ -65,6 +65,11 @@ fn a_topic_that_is_created_again_forgets_its_tab_and_a_lesson_opens_its_log() {
         state.lesson.is_visible = has_lesson;
         state.open_topic_once_listed("orders".into());
         state.observe(WallTime::from_ms(NOW_MS), &snapshot);
+        assert_eq!(state.tab(), Some(TopicTab::Config), "a copy keeps the tab");
+
+        state.open_topic("payments");
+        state.open_created_topic("orders".into());
+        state.observe(WallTime::from_ms(NOW_MS), &snapshot);
         assert_eq!(state.tab(), Some(tab));
         assert_eq!(state.topic_options("orders").tab, None);
     }

@@ -180,15 +180,19 @@ impl UiState {
         self.topic_to_open = Some(topic);
     }
 
-    /// Opens a created or copied topic on Overview, and not on the tab that was chosen for another topic, even one with
-    /// this name. A lesson still decides.
-    pub(super) fn open_new_topic(&mut self, topic: &str) {
-        let mut options = self.topic_options(topic);
+    /// Like [`Self::open_topic_once_listed`], but forgets the tab that was chosen for an earlier topic with this name.
+    pub fn open_created_topic(&mut self, topic: String) {
+        let mut options = self.topic_options(&topic);
         options.tab = None;
-        self.set_topic_options(topic, options);
+        self.set_topic_options(&topic, options);
+        self.open_topic_once_listed(topic);
+    }
 
+    /// Opens a created or copied topic on Overview, and not on the tab last chosen for another topic. A lesson, and an
+    /// earlier choice for a copy's target, still decide.
+    pub(super) fn open_new_topic(&mut self, topic: &str) {
         self.open_topic(topic);
-        if !self.lesson.is_visible {
+        if !self.lesson.is_visible && self.topic_options(topic).tab.is_none() {
             self.location.topic_tab = TopicTab::Overview;
         }
     }

@@ -192,8 +192,7 @@ impl DialogHost {
         view.notices.show_success(view.wall, &done);
         view.state.dialog_sent = None;
         if self.last_dialog == Some(DialogKind::CreateTopic) {
-            view.state
-                .open_topic_once_listed(self.create.take_created());
+            view.state.open_created_topic(self.create.take_created());
         }
         if self.last_dialog == Some(DialogKind::OpenStartFile) {
             view.state.leave_start();
