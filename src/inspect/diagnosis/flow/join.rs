@@ -267,7 +267,7 @@ impl<'a> ClientJoiner<'a> {
 
         // A refused join creates no group. Its client awaits the group as it did before the join, and so keeps its id.
         let mut refusals = activity.refusals.iter();
-        if groups.is_empty() && refusals.any(|refusal| refusal.api == "JoinGroup") {
+        if groups.is_empty() && refusals.any(|refusal| refusal.is_membership()) {
             groups.extend(activity.groups.last().map(String::as_str));
         }
 

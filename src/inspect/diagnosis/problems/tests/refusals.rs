@@ -189,14 +189,14 @@ fn a_consumer_that_exits_after_a_refused_join_is_stopped() {
 }
 
 /// A connection of KafkaJS, which looks up its group and joins it on the same one.
-fn join_attempt(id: u64, program: &str, seconds: i64, has_joined: bool) -> ConnectionSnapshot {
-    let ended = has_joined.then_some(seconds);
+fn join_attempt(id: u64, program: &str, seconds: i64, is_refused: bool) -> ConnectionSnapshot {
+    let ended = is_refused.then_some(seconds);
     let mut attempt = runs::of_program(id, (1, program), seconds + 1, ended);
     attempt.client_id = "invoicer".into();
 
     let activity = &mut attempt.contact.activity;
     activity.on_group_lookup("billing");
-    if has_joined {
+    if is_refused {
         activity.on_group_request("billing");
         activity.on_refused(RequestRefusal {
             api: "JoinGroup".into(),
@@ -212,18 +212,18 @@ fn join_attempt(id: u64, program: &str, seconds: i64, has_joined: bool) -> Conne
 #[test]
 fn refused_joins_keep_one_id_during_an_attempt_and_without_a_process() {
     for program in ["invoicer.js", ""] {
-        for (has_joined, count) in [(true, "3 JoinGroup"), (false, "2 JoinGroup")] {
+        for (is_refused, count) in [(true, "3 JoinGroup"), (false, "2 JoinGroup")] {
             let attempts = vec![
                 join_attempt(1, "invoicer.js", 11, true),
                 join_attempt(2, program, 6, true),
-                join_attempt(3, program, 1, has_joined),
+                join_attempt(3, program, 1, is_refused),
             ];
             let mut snapshot = runs::tracked(&mut RunTracker::default(), attempts);
             snapshot.groups.clear();
 
             let problem = only(&snapshot);
             let id = "refused-request/group:billing//INVALID_SESSION_TIMEOUT";
-            assert_eq!(problem.id, id, "{program:?}, {has_joined}");
+            assert_eq!(problem.id, id, "{program:?}, {is_refused}");
             assert!(problem.text.starts_with(count), "{}", problem.text);
         }
     }
