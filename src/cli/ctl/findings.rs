@@ -30,7 +30,7 @@ struct PrintedFinding<'a> {
     step: Option<String>,
     #[serde(skip)]
     ended_at: Option<WallTime>,
-    /// The client as `status` names it. The JSON keeps the id that it has sent.
+    /// The client as `status` names it. The JSON keeps the raw client id.
     #[serde(skip)]
     client: &'a str,
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::id_or_program;
-use klar_diagnosis::health::{HealthReport, StepOutcome, TopicProgress};
+use klar_diagnosis::health::{HealthReport, StepOutcome};
 use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, NO_REQUESTS, ProblemSubject};
 use klar_diagnosis::rack_risks;
 use klar_diagnosis::runs::{RunReport, is_hint, recent_runs, unseen_failures_note};
@@ -139,24 +139,11 @@ fn print_brokers(
         .try_for_each(|risk| print_line(&format!("\n{}", risk.sentence)))
 }
 
-/// The entry of the topic on which an application does worst. Among equals, its internal topics come last.
-fn worst_topic<'a>(health: &'a HealthReport, application: &str) -> Option<&'a TopicProgress> {
-    let graph = &health.graph;
-    health.of_application(application).min_by_key(|entry| {
-        let index = entry
-            .topic
-            .as_ref()
-            .and_then(|name| graph.topic_index(name));
-        let is_internal = index.is_some_and(|index| graph.topics[index].internal_to.is_some());
-        (entry.state, is_internal)
-    })
-}
-
 /// Prints each application with the topic on which it does worst, the worst application first.
 fn print_applications(health: &HealthReport) -> Result<(), CtlError> {
     let graph = &health.graph;
     let mut listed = Vec::from_iter(graph.applications.iter().filter_map(|application| {
-        let progress = worst_topic(health, &application.id)?;
+        let progress = health.worst_topic(health.of_application(&application.id))?;
         let is_listed = !application.is_stopped || progress.state.needs_attention();
         is_listed.then_some((&application.name, progress))
     }));

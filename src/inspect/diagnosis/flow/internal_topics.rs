@@ -93,29 +93,32 @@ impl<'a> FrameworkTopics<'a> {
         if let Some(cluster) = self.connect_storage.get(topic) {
             return look_up(cluster);
         }
-        possible_owners(topic).find_map(look_up)
+        find_named_group(topic, look_up)
     }
 }
 
-/// The groups that an internal topic's name may contain. Each part of the name may contain the separator, so the longest
-/// group comes first.
-fn possible_owners(topic: &str) -> impl Iterator<Item = &str> {
+/// What `look_up` finds for the group in an internal topic's name. Each part of the name may contain the separator, so the
+/// longest group counts.
+fn find_named_group<T>(topic: &str, look_up: impl Fn(&str) -> Option<T>) -> Option<T> {
     let quix_name = [QUIX_CHANGELOG_PREFIX, QUIX_REPARTITION_PREFIX]
         .iter()
         .find_map(|prefix| topic.strip_prefix(prefix));
-    let streams_name = STREAMS_SUFFIXES
-        .iter()
-        .find_map(|suffix| topic.strip_suffix(suffix));
     let (name, separator) = match quix_name {
         Some(name) => (name, "--"),
-        None => (streams_name.unwrap_or_default(), "-"),
+        None => {
+            let mut suffixes = STREAMS_SUFFIXES.iter();
+            (suffixes.find_map(|suffix| topic.strip_suffix(suffix))?, "-")
+        }
     };
 
-    name.rmatch_indices(separator).map(|(at, _)| &name[..at])
+    let mut groups = name.rmatch_indices(separator).map(|(at, _)| &name[..at]);
+    groups.find_map(look_up)
 }
 
-/// The groups whose changelog may have this name, the longest first. Faust names its changelogs as Kafka Streams does.
-pub(crate) fn changelog_owners(topic: &str) -> impl Iterator<Item = &str> {
-    let is_changelog = topic.starts_with(QUIX_CHANGELOG_PREFIX) || topic.ends_with("-changelog");
-    possible_owners(topic).filter(move |_| is_changelog)
+/// The group whose changelog has this name. Faust names its changelogs as Kafka Streams does.
+pub(crate) fn changelog_owner<'a>(snapshot: &'a ClusterSnapshot, topic: &str) -> Option<&'a str> {
+    if !(topic.starts_with(QUIX_CHANGELOG_PREFIX) || topic.ends_with("-changelog")) {
+        return None;
+    }
+    find_named_group(topic, |name| Some(snapshot.group(name)?.group.as_str()))
 }

@@ -24,7 +24,7 @@ pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, 
 pub(crate) use groups::base_groups;
 pub(crate) use identity::{is_admin_client, is_specific_program, is_tool_run};
 pub use internal_topics::FrameworkTopics;
-pub(crate) use internal_topics::{STREAMS_SUFFIXES, changelog_owners};
+pub(crate) use internal_topics::{STREAMS_SUFFIXES, changelog_owner};
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
 pub(crate) use join::{ClientPlace, is_proxy_address, place_of};
 use klar_base::ids::Time;

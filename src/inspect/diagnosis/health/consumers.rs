@@ -56,8 +56,8 @@ pub(super) struct SurveyReport {
     pub progress: Vec<TopicProgress>,
     /// The problems that only the consumers' steps reveal.
     pub problems: Vec<DiagnosedProblem>,
-    /// The longest wait that is no problem yet.
-    pub early_wait: Option<EarlyWait>,
+    /// The waits that are no problems yet, one for each group and topic.
+    pub early_waits: Vec<EarlyWait>,
 }
 
 impl<'a> ConsumerSurvey<'a> {
@@ -105,7 +105,7 @@ impl<'a> ConsumerSurvey<'a> {
         SurveyReport {
             progress,
             problems,
-            early_wait: early_waits.into_iter().min_by_key(|wait| wait.since),
+            early_waits,
         }
     }
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::access::{MAYBE_UNREACHABLE, OR_METADATA_ONLY, is_about, unreachable_severity};
 use super::partitions::RECENT_MS;
 use super::refusals::REFUSED_REQUEST;
-use super::{HealthReport, HealthState, TopicProgress, worst};
+use super::{HealthReport, HealthState, TopicProgress};
 use crate::flow::FlowDirection;
 use crate::problems::{DiagnosedProblem, ProblemSeverity};
 
@@ -101,7 +101,8 @@ impl HealthReport {
         }
 
         let entries = self.progress.iter();
-        let entry = worst(entries.filter(|entry| self.is_entry_of_client(entry, connections)));
+        let entry =
+            self.worst_topic(entries.filter(|entry| self.is_entry_of_client(entry, connections)));
         let activities = connections
             .iter()
             .map(|connection| &connection.contact.activity);

@@ -19,6 +19,7 @@ pub(super) struct PendingWait {
 
 #[derive(Debug, Clone)]
 pub(super) struct EarlyWait {
+    pub group: String,
     pub since: Time,
     /// Begins with the group's name.
     pub text: String,
@@ -49,6 +50,10 @@ impl ConsumerChecklist<'_> {
             search.duration_since(since),
             duration_text(limit_ms.unsigned_abs() * 1_000)
         );
-        self.early_wait = Some(EarlyWait { since, text });
+        self.early_wait = Some(EarlyWait {
+            group: group.to_owned(),
+            since,
+            text,
+        });
     }
 }

@@ -41,6 +41,7 @@ pub(crate) use access::{OR_METADATA_ONLY, unreachable_severity};
 pub use connect_statuses::{ConnectStatus, ConnectStatusTracker, StatusSpan};
 use consumers::{ConsumerSurvey, SurveyReport};
 pub use doctor::ClientVerdict;
+use early_wait::EarlyWait;
 use explanations::ProblemIndex;
 pub(crate) use explanations::{ONE_SHORT_FIX, different_subscriptions};
 pub use explanations::{WAITING, has_cause};
@@ -71,7 +72,7 @@ pub struct HealthReport {
     pub ended: Vec<DiagnosedProblem>,
     /// When the report may change although the snapshot does not, in cluster time.
     pub next_check: Option<Time>,
-    early_wait: Option<String>,
+    early_waits: Vec<EarlyWait>,
     /// Indexes into `progress`, by group and topic.
     by_group: Vec<usize>,
     /// Indexes into `progress`, by topic.
@@ -129,7 +130,7 @@ impl HealthReport {
         let SurveyReport {
             mut progress,
             problems: mut candidates,
-            early_wait,
+            early_waits,
         } = survey.run();
         producers::add_progress(&search, &graph, &access, &problems, &mut progress);
         survey.add_remaining(&mut progress);
@@ -154,7 +155,7 @@ impl HealthReport {
             .chain([&search])
             .filter_map(ProblemSearch::next_check);
         HealthReport {
-            early_wait: early_wait.map(|wait| wait.text),
+            early_waits,
             ..HealthReport::indexed(graph, progress, problems, next_checks.min())
         }
     }
@@ -183,7 +184,7 @@ impl HealthReport {
             intended: Vec::new(),
             ended: Vec::new(),
             next_check,
-            early_wait: None,
+            early_waits: Vec::new(),
             by_group,
             by_topic,
         }
@@ -222,6 +223,22 @@ impl HealthReport {
     ) -> Option<&TopicProgress> {
         let wanted = (application, direction, Some(topic));
         worst(equal_range(&self.progress, |entry| edge_key(entry).cmp(&wanted)).iter())
+    }
+
+    /// Like [`worst`], for a line that names the topic. Among equals, an application's internal topics come last.
+    #[doc(hidden)]
+    pub fn worst_topic<'a>(
+        &self,
+        entries: impl Iterator<Item = &'a TopicProgress>,
+    ) -> Option<&'a TopicProgress> {
+        entries.min_by_key(|entry| {
+            let index = entry
+                .topic
+                .as_ref()
+                .and_then(|name| self.graph.topic_index(name));
+            let owner = index.and_then(|index| self.graph.topics[index].internal_to);
+            (entry.state, owner.is_some())
+        })
     }
 
     /// `graph` may be of a later snapshot than the report.
@@ -280,16 +297,26 @@ impl HealthReport {
         })
     }
 
-    /// A sentence about records that wait for a consumer, while the warning is not due yet. It may claim that there are
+    /// A sentence about the longest wait of records for a consumer whose warning is not due yet. It claims that there are
     /// no problems only if it is not shown beside a warning or an error.
     #[doc(hidden)]
     pub fn early_wait_text(&self, is_beside_warning: bool) -> Option<String> {
+        // The other partitions of a group that already has a warning may begin to wait later.
+        let counted = self.problems.iter().filter(|problem| problem.is_counted());
+        let warned =
+            BTreeSet::from_iter(counted.filter_map(|problem| problem.subject.group.as_ref()));
+        let waits = self
+            .early_waits
+            .iter()
+            .filter(|wait| !warned.contains(&wait.group));
+        let longest = waits.min_by_key(|wait| wait.since)?;
+
         let opening = if is_beside_warning {
             "Not a problem yet:"
         } else {
             "No problems so far, but"
         };
-        Some(format!("{opening} {}", self.early_wait.as_ref()?))
+        Some(format!("{opening} {}", longest.text))
     }
 
     pub fn problem(&self, id: &str) -> Option<&DiagnosedProblem> {

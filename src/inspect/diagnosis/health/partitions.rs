@@ -15,7 +15,7 @@ use super::HealthState::{Blocked, FallingBehind, Idle, Unknown, Waiting, Working
 use super::early_wait::{EARLY_WAIT_THRESHOLD_MS, PendingWait};
 use super::{HealthState, PartitionProgress};
 use crate::deliveries::with_unlisted;
-use crate::flow::changelog_owners;
+use crate::flow::changelog_owner;
 use crate::problems::search::{ProblemSearch, WAIT_LIMIT_MS, has_never_committed};
 use crate::problems::stuck::{MAX_COMPARED_PARTITIONS, RepeatedRecord, repeated_record};
 use crate::runs::{RunStory, stalled_groups};
@@ -356,8 +356,7 @@ impl<'a> PartitionJudge<'a> {
         }
 
         // An application that has had no input since its start has not written its changelog yet.
-        let owner = changelog_owners(topic).find(|name| self.search.snapshot.group(name).is_some());
-        owner == Some(group.group.as_str())
+        changelog_owner(self.search.snapshot, topic) == Some(group.group.as_str())
             || self.written_topics.contains(&(group.group.as_str(), topic))
     }
 

@@ -1091,6 +1091,24 @@ fn a_wait_is_mentioned_before_it_becomes_a_warning() {
 }
 
 #[test]
+fn the_later_wait_of_a_second_partition_is_not_mentioned_beside_the_groups_warning() {
+    let reports = play(|snapshot, second| {
+        write_two_partitions(snapshot, 50);
+        if second >= 40 {
+            Arc::make_mut(&mut snapshot.topics[0]).partitions[1].high_watermark = Offset(51);
+            Arc::make_mut(&mut snapshot.topics[0]).partitions[1].last_stable = Offset(51);
+        }
+        commit_both(snapshot, 7, 50);
+    });
+
+    assert!(reports[&70].early_wait_text(false).is_some());
+    for (second, report) in reports.range(75..) {
+        assert!(report.problems.iter().any(DiagnosedProblem::is_counted));
+        assert_eq!(report.early_wait_text(true), None, "at {second} s");
+    }
+}
+
+#[test]
 fn a_rebalance_postpones_the_warning_and_does_not_shorten_the_mentioned_wait() {
     let reports = play(|snapshot, second| {
         commit(snapshot, 7);

@@ -5,7 +5,24 @@ use super::run_hints::failed_consumer;
 use super::runs::{of_program, tracked};
 use super::*;
 use crate::flow::FlowGraph;
+use crate::health::HealthReport;
 use crate::runs::RunTracker;
+
+#[test]
+fn an_idle_application_is_listed_with_its_input_and_not_its_changelog() {
+    let changelog = "changelog__billing--payments--sums";
+    let mut snapshot = system("payments");
+    snapshot.topics = vec![topic(changelog, 50), topic("payments", 50)];
+    commit(&mut snapshot, 50);
+    group(&mut snapshot).members[0]
+        .subscribed
+        .insert(0, changelog.into());
+
+    let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+    assert_eq!(report.progress[0].topic.as_deref(), Some(changelog));
+    let listed = report.worst_topic(report.progress.iter()).unwrap();
+    assert_eq!(listed.topic.as_deref(), Some("payments"));
+}
 
 #[test]
 fn a_topic_that_an_application_writes_and_never_commits_is_no_backlog() {
