@@ -185,6 +185,7 @@ impl Broker {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.client_closed_at.get_or_insert(now);
         }
+        self.change_count += 1;
     }
 
     /// Removes a closed connection, whichever side closed it.
@@ -252,6 +253,7 @@ impl Broker {
         });
         count_rested_time(self, now);
         finish_sync(self, now, token, &result);
+        self.change_count += 1;
         after_input(self, now);
     }
 

@@ -34,11 +34,11 @@ use crate::timers::IDLE_CHECK_INTERVAL_MS;
 impl Broker {
     /// Runs the timed work that is due. Call it at [`Broker::next_wakeup`]; calling it earlier does no harm.
     pub fn on_tick(&mut self, now: Time) {
+        let before = self.node.effects.len();
         count_rested_time(self, now);
         expire_parked_requests(self, now);
         with_quorum(self, now, |quorum, log| quorum.on_tick(now, log));
         expire_peer_requests(self, now);
-        let before = self.node.effects.len();
         tick_groups(self, now);
         tick_transactions(self, now);
         if self.timers.maintenance <= now {
@@ -64,7 +64,7 @@ impl Broker {
         }
         after_input(self, now);
 
-        // A finished sync or an expired offset has no effect, and during a rest no heartbeat brings it into a snapshot.
+        // An expired offset has no effect, and during a rest no heartbeat brings it into a snapshot.
         let lacks_heartbeats = self.timers.rest.is_some() && !self.control.is_standalone;
         if self.node.effects.len() > before || lacks_heartbeats {
             self.change_count += 1;

@@ -103,6 +103,25 @@ fn each_request_has_its_own_timeout_and_its_own_acknowledgement() {
     );
 }
 
+/// An isolated leader may get no other input, and its last snapshot would show the request for ever.
+#[test]
+fn a_request_that_times_out_makes_a_new_snapshot_due() {
+    let (mut cluster, client) = connected(Durability::Os);
+    let request = ProduceRequest {
+        timeout_ms: 1,
+        ..request(&cluster, "t")
+    };
+    post(&mut cluster, client, &request);
+
+    cluster.with(client.0, |broker, now| {
+        let before = broker.change_count();
+        assert!(broker.wait_reason(client.1).is_some());
+        broker.on_tick(now.plus_ms(1));
+        assert_eq!(broker.wait_reason(client.1), None);
+        assert!(broker.change_count() > before);
+    });
+}
+
 #[test]
 fn nothing_else_is_pipelined_and_a_closed_connection_leaves_nothing_behind() {
     let (mut cluster, (leader, _)) = connected(Durability::Os);

@@ -41,6 +41,8 @@ pub struct TestBroker {
     pub client_id: &'static str,
     config: BrokerConfig,
     replies: Vec<(ConnectionId, RequestOutcome)>,
+    /// The broker's change count when its effects were last taken.
+    seen_changes: u64,
     next_connection: u64,
     correlation: Cell<i32>,
 }
@@ -96,6 +98,7 @@ impl TestBroker {
             compacted: Vec::new(),
             config,
             replies: Vec::new(),
+            seen_changes: 0,
             next_connection: 1,
             client_id: "test",
             correlation: Cell::new(1),
@@ -151,12 +154,15 @@ impl TestBroker {
     pub fn execute_effects(&mut self) {
         loop {
             let effects = self.broker.take_effects();
+            let changes = self.broker.change_count();
+            let has_changed = std::mem::replace(&mut self.seen_changes, changes) != changes;
             if effects.is_empty() {
                 break;
             }
             for effect in effects {
                 match effect {
                     BrokerEffect::Reply { to, parts } => {
+                        assert!(has_changed, "the last snapshot still shows this request");
                         let frame = Bytes::from(parts.concat());
                         let length = u32::from_be_bytes(frame[..4].try_into().unwrap());
                         assert_eq!(length as usize, frame.len() - 4);
