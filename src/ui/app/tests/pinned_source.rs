@@ -48,6 +48,8 @@ impl PinnedSource {
     pub fn on_cluster(cluster: &Cluster) -> PinnedSource {
         let source = LiveSource::new(cluster.link.clone());
         let now = cluster.snapshot().unwrap().time;
+        // A quiet cluster publishes nothing more by itself, but a focus counts as a change.
+        source.set_focus(SnapshotFocus::default());
         let published = cluster.wait_until("a current snapshot is published", |_| {
             source.latest().time >= now
         });
