@@ -122,6 +122,12 @@ impl AvailabilityCheck {
     }
 }
 
+/// Whether a broker still serves a partition that has no leader, because it has not learnt that it was fenced.
+pub(crate) fn has_unaware_leader(partition: &PartitionSnapshot) -> bool {
+    let mut replicas = partition.replicas.iter();
+    partition.leader.is_none() && replicas.any(|replica| replica.is_stale_leader)
+}
+
 fn ordered(a: BrokerId, b: BrokerId) -> (BrokerId, BrokerId) {
     (a.min(b), a.max(b))
 }

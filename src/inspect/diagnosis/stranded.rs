@@ -10,6 +10,8 @@ use klar_model::{
     NamedPartition, Requester, WaitReason, one_line,
 };
 
+use crate::flow::id_or_program;
+
 /// The most routes that are listed.
 const MAX_STRANDED_ROUTES: usize = 1_024;
 /// A write that has waited this long at a leader that is cut off is not on its way any more, in microseconds.
@@ -60,7 +62,7 @@ pub enum StrandedClient {
 #[non_exhaustive]
 pub struct StrandedRoute {
     pub client: StrandedClient,
-    /// The producer's name, the group or the client id, escaped and shortened.
+    /// The producer's name, the group, or the client id or program, escaped and shortened.
     pub client_name: String,
     pub partition: NamedPartition,
     pub broker: BrokerId,
@@ -215,7 +217,7 @@ fn add_waiting_request(
         if connection.is_some_and(|connection| connection.own) {
             return;
         }
-        let name = connection.map(|connection| connection.client_id.as_str());
+        let name = connection.map(|known| id_or_program(&known.client_id, known.program()));
         found.push(StrandedRoute {
             client: StrandedClient::Connection(id),
             client_name: shortened(name.filter(|name| !name.is_empty()).unwrap_or(unnamed)),

@@ -124,20 +124,29 @@ fn of_participants(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
 }
 
 fn stale_leaders(snapshot: &ClusterSnapshot) -> Vec<String> {
-    let mut led: BTreeMap<BrokerId, Vec<String>> = BTreeMap::new();
+    let mut led: BTreeMap<(BrokerId, bool), Vec<String>> = BTreeMap::new();
     for topic in snapshot.topics.iter().filter(|topic| !topic.internal) {
         for partition in &topic.partitions {
+            let is_replaced = partition.leader.is_some();
             let stale = partition.replicas.iter().filter(|one| one.is_stale_leader);
             for replica in stale.filter(|one| snapshot.is_cut_off(one.broker)) {
                 let name = format!("{}-{}", topic.name, partition.index);
-                led.entry(replica.broker).or_default().push(name);
+                led.entry((replica.broker, is_replaced))
+                    .or_default()
+                    .push(name);
             }
         }
     }
 
-    let lines = led.iter().map(|(broker, names)| {
+    let lines = led.iter().map(|((broker, is_replaced), names)| {
         let names = join_at_most(names, MAX_NAMED_PARTITIONS);
-        format!("Broker {broker} still thinks it leads {names}: writes with acks=1 that reach it will be lost")
+        // Only a successor makes it truncate its log.
+        let effect = if *is_replaced {
+            "writes with acks=1 that reach it will be lost"
+        } else {
+            "its clients keep using it until they refresh their metadata"
+        };
+        format!("Broker {broker} still thinks it leads {names}: {effect}")
     });
     lines.collect()
 }

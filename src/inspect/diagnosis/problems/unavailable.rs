@@ -11,6 +11,7 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, SETTLING_MS};
 use super::{OFFLINE_PARTITIONS, UNDER_MIN_ISR};
+use crate::availability::has_unaware_leader;
 use crate::faults::{is_running, lost_majority};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
@@ -172,13 +173,21 @@ fn offline_problem(
     };
     let partitions = pluralize(affected.len() as u64, "partition");
     let verb = if affected.len() == 1 { "is" } else { "are" };
+    let topics = topic_list(&problem.subject.affected_topics);
+    let text = if affected.iter().any(|(_, one)| has_unaware_leader(one)) {
+        format!(
+            "{brokers}Clients find no leader for {partitions} of {topics}, because {reason}. \
+             Those that have not refreshed their metadata still use the fenced broker."
+        )
+    } else {
+        format!(
+            "{brokers}Clients can neither write nor read {partitions} of {topics}, because {reason}."
+        )
+    };
     Some(DiagnosedProblem {
         title: format!("{partitions} {verb} offline"),
         label: "has offline partitions".to_owned(),
-        text: format!(
-            "{brokers}Clients can neither write nor read {partitions} of {}, because {reason}.",
-            topic_list(&problem.subject.affected_topics)
-        ),
+        text,
         fix: fix.to_owned(),
         ..problem
     })

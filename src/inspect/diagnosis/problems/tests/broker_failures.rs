@@ -1,6 +1,7 @@
 //! The problems that a broker's failure causes, and those that must outlast it.
 
 use super::*;
+use crate::health::HealthState;
 
 fn partition(snapshot: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
     &mut Arc::make_mut(&mut snapshot.topics[0]).partitions[0]
@@ -101,6 +102,54 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
     assert!(problem.subject.topics().eq(["payments", "shipments"]));
     snapshot.brokers[0].state = BrokerState::Running;
     assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
+}
+
+#[test]
+fn a_fenced_broker_that_still_takes_writes_does_not_block_its_producer() {
+    for (is_unaware, written_s_ago, state) in [
+        (true, 1, HealthState::Unknown),
+        (true, 60, HealthState::Blocked),
+        (false, 1, HealthState::Blocked),
+    ] {
+        let mut snapshot = system("payments");
+        kill_broker(&mut snapshot);
+        snapshot.events.clear();
+        snapshot.groups.clear();
+        snapshot.lost_connections.clear();
+        snapshot.connections = vec![connection(1)];
+        snapshot.connections[0].contact.activity = ClientActivity::default();
+        let activity = &mut snapshot.connections[0].contact.activity;
+        activity.on_produced(ago(written_s_ago), &"payments".into(), 5, ProducerId::NONE);
+
+        snapshot.brokers[0].state = BrokerState::Running;
+        snapshot.brokers[0].registration = Some(RegistrationSnapshot {
+            broker: BrokerId(1),
+            epoch: BrokerEpoch(1),
+            fenced: true,
+            in_controlled_shutdown: false,
+        });
+        let offline = partition(&mut snapshot);
+        offline.leader = None;
+        offline.replicas = vec![ReplicaSnapshot::unknown(BrokerId(1))];
+        offline.replicas[0].is_stale_leader = is_unaware;
+
+        let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        let text = &report.problems[0].text;
+        assert_eq!(
+            text.contains("still use the fenced broker"),
+            is_unaware,
+            "{text}"
+        );
+        assert_eq!(
+            text.contains("neither write nor read"),
+            !is_unaware,
+            "{text}"
+        );
+        assert_eq!(
+            report.progress[0].state, state,
+            "{is_unaware}, {written_s_ago}"
+        );
+    }
 }
 
 #[test]
