@@ -109,7 +109,8 @@ fn a_hanging_script_is_mentioned_before_its_warning_and_named_in_it() {
     let _hanging = RunningClient::start(&mut script(&klar, "mailer", code));
 
     let expect_wait = |opening: &str| {
-        let sentence = format!("{opening} mailer has not committed further in orders-0");
+        let sentence =
+            format!("{opening} mailer (mailer.py) has not committed further in orders-0");
         wait_for(&klar, "status", &sentence);
         let note = String::from_utf8(klar.ctl(&["findings"]).stderr).unwrap();
         assert!(note.starts_with(&sentence), "{note}");

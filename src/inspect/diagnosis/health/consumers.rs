@@ -497,7 +497,7 @@ impl<'a> ConsumerChecklist<'a> {
                     since,
                     limit_ms: WAIT_LIMIT_MS,
                 };
-                self.mention_wait("has finished no record", records, wait);
+                self.mention_wait("has finished no record", None, records, wait);
             }
         }
     }

@@ -26,8 +26,14 @@ pub(super) struct EarlyWait {
 }
 
 impl ConsumerChecklist<'_> {
-    /// `symptom` follows the group's name.
-    pub fn mention_wait(&mut self, symptom: &str, records: RecordCount, wait: PendingWait) {
+    /// `symptom` follows the group's name, and `cause` is a sentence.
+    pub fn mention_wait(
+        &mut self,
+        symptom: &str,
+        cause: Option<&str>,
+        records: RecordCount,
+        wait: PendingWait,
+    ) {
         let PendingWait { since, limit_ms } = wait;
         let search = self.survey.search;
         let Some((group, topic)) = self.group.zip(self.topic) else {
@@ -37,16 +43,21 @@ impl ConsumerChecklist<'_> {
         // No warning will follow for one of klar's own consumers, or for a wait that the user has marked as intended.
         let id = search.problem(WAITING, &[group, topic], since).id;
         let mut marks = search.snapshot.intended_problems.iter();
-        if self.survey.graph.applications[self.application].is_own
-            || marks.any(|mark| mark.id == id)
-        {
+        let application = &self.survey.graph.applications[self.application];
+        if application.is_own || marks.any(|mark| mark.id == id) {
             return;
         }
 
         search.refresh_durations();
+        let name = if application.name == group {
+            group.to_owned()
+        } else {
+            format!("{group} ({})", application.name)
+        };
+        let cause = cause.map(|cause| format!(" {cause}")).unwrap_or_default();
         let text = format!(
-            "{} {symptom} for {}, with {records} waiting. klar warns after {}.",
-            one_line(group),
+            "{} {symptom} for {}, with {records} waiting.{cause} klar warns after {}.",
+            one_line(&name),
             search.duration_since(since),
             duration_text(limit_ms.unsigned_abs() * 1_000)
         );

@@ -38,6 +38,7 @@ const UNASSIGNED_PARTITIONS: &str = "unassigned-partitions";
 pub const WAITING: &str = "waiting";
 /// The fix for a wait in which only the last record is uncommitted.
 pub(crate) const ONE_SHORT_FIX: &str = "Check that it commits the offset of the processed record plus one. If it does, look at its log.";
+pub(super) const PENDING_OFFSET_TEXT: &str = "An open transaction holds a new offset for that partition, and a consumer cannot start there until it ends.";
 /// The most partitions, topics or subscriptions that a text names.
 const MAX_NAMED: usize = 6;
 /// A partition with this many times the lag of all others together is hot, even if its member's other ones lag too.
@@ -226,7 +227,7 @@ pub(super) fn wait(
         text += &departure_text(known);
         "If it should still be reading, its log says why its consumer has stopped."
     } else if group.pending_offset(lag.topic, lag.partition).is_some() {
-        text += " An open transaction holds a new offset for that partition, and a consumer cannot start there until it ends.";
+        text += &format!(" {PENDING_OFFSET_TEXT}");
         "Let that transaction's producer commit, or abort the transaction."
     } else if lag.owner.is_none() && group.is_stable() {
         text += " No member has that partition.";

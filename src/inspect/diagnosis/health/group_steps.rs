@@ -145,7 +145,7 @@ impl<'a> GroupReading<'a> {
             problems.extend(self.add_commit_step(list, &verdicts));
         }
         add_skip_step(list);
-        mention_longest_wait(list, &verdicts);
+        mention_longest_wait(list, self.group, &verdicts);
 
         if shared.is_some() {
             list.conclude(Unknown, "may share its group");
@@ -363,7 +363,11 @@ impl<'a> GroupReading<'a> {
     }
 }
 
-fn mention_longest_wait(list: &mut ConsumerChecklist<'_>, verdicts: &[&PartitionVerdict<'_>]) {
+fn mention_longest_wait(
+    list: &mut ConsumerChecklist<'_>,
+    group: &GroupSnapshot,
+    verdicts: &[&PartitionVerdict<'_>],
+) {
     let waits = verdicts
         .iter()
         .filter_map(|verdict| Some((verdict, verdict.early_wait?)));
@@ -378,7 +382,9 @@ fn mention_longest_wait(list: &mut ConsumerChecklist<'_>, verdicts: &[&Partition
     };
     let lag = &verdict.lag;
     let symptom = format!("has not {verb} further in {}-{}", lag.topic, lag.partition);
-    list.mention_wait(&symptom, verdict.waiting(), wait);
+    let pending = group.pending_offset(lag.topic, lag.partition);
+    let cause = pending.map(|_| explanations::PENDING_OFFSET_TEXT);
+    list.mention_wait(&symptom, cause, verdict.waiting(), wait);
 }
 
 /// A skip stays in the checklist until the user accepts it. It is past, so it does not decide the application's state,

@@ -1109,6 +1109,25 @@ fn the_later_wait_of_a_second_partition_is_not_mentioned_beside_the_groups_warni
 }
 
 #[test]
+fn a_mentioned_wait_names_the_open_transaction_that_holds_its_offset() {
+    let reports = play(|snapshot, _| {
+        commit(snapshot, 7);
+        group(snapshot).pending = vec![klar_model::PendingOffset {
+            producer_id: ProducerId(3),
+            topic: "payments".into(),
+            partition: PartitionIndex(0),
+            offset: Offset(20),
+        }];
+    });
+
+    let text = reports[&30].early_wait_text(false).unwrap();
+    assert!(
+        text.contains("waiting. An open transaction holds"),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_rebalance_postpones_the_warning_and_does_not_shorten_the_mentioned_wait() {
     let reports = play(|snapshot, second| {
         commit(snapshot, 7);
