@@ -241,7 +241,7 @@ impl ProducerDetector {
             && one != another
         {
             // Two workers may send the same batch at once, and the one that failed is still going to retry.
-            if other.retry_cause.is_some() {
+            if other.retry_cause.is_some() && this.retry_cause.is_none() {
                 self.attempts.insert(key, other);
             }
             return None;
