@@ -178,7 +178,7 @@ impl UiState {
             && snapshot.topic(topic).is_some()
         {
             let topic = topic.clone();
-            self.open_new_topic(&topic);
+            self.open_listed_topic(&topic);
         }
     }
 

@@ -190,7 +190,7 @@ impl UiState {
 
     /// Opens a created or copied topic on Overview, and not on the tab last chosen for another topic. A lesson, and an
     /// earlier choice for a copy's target, still decide.
-    pub(super) fn open_new_topic(&mut self, topic: &str) {
+    pub(super) fn open_listed_topic(&mut self, topic: &str) {
         self.open_topic(topic);
         if !self.lesson.is_visible && self.topic_options(topic).tab.is_none() {
             self.location.topic_tab = TopicTab::Overview;
