@@ -189,17 +189,22 @@ fn a_consumer_that_exits_after_a_refused_join_is_stopped() {
 }
 
 /// A connection of KafkaJS, which looks up its group and joins it on the same one.
-fn join_attempt(id: u64, program: &str, seconds: i64, is_refused: bool) -> ConnectionSnapshot {
-    let ended = is_refused.then_some(seconds);
+fn join_attempt(
+    id: u64,
+    program: &str,
+    seconds: i64,
+    refused_api: Option<&str>,
+) -> ConnectionSnapshot {
+    let ended = refused_api.map(|_| seconds);
     let mut attempt = runs::of_program(id, (1, program), seconds + 1, ended);
     attempt.client_id = "invoicer".into();
 
     let activity = &mut attempt.contact.activity;
     activity.on_group_lookup("billing");
-    if is_refused {
+    if let Some(api) = refused_api {
         activity.on_group_request("billing");
         activity.on_refused(RequestRefusal {
-            api: "JoinGroup".into(),
+            api: api.into(),
             error: "INVALID_SESSION_TIMEOUT".into(),
             kind: RefusalKind::Final,
             ..RequestRefusal::at(ago(seconds))
@@ -212,19 +217,25 @@ fn join_attempt(id: u64, program: &str, seconds: i64, is_refused: bool) -> Conne
 #[test]
 fn refused_joins_keep_one_id_during_an_attempt_and_without_a_process() {
     for program in ["invoicer.js", ""] {
-        for (is_refused, count) in [(true, "3 JoinGroup"), (false, "2 JoinGroup")] {
+        for (api, is_refused, count) in [
+            ("JoinGroup", true, 3),
+            ("JoinGroup", false, 2),
+            ("ConsumerGroupHeartbeat", true, 3),
+            ("ConsumerGroupHeartbeat", false, 2),
+        ] {
             let attempts = vec![
-                join_attempt(1, "invoicer.js", 11, true),
-                join_attempt(2, program, 6, true),
-                join_attempt(3, program, 1, is_refused),
+                join_attempt(1, "invoicer.js", 11, Some(api)),
+                join_attempt(2, program, 6, Some(api)),
+                join_attempt(3, program, 1, is_refused.then_some(api)),
             ];
             let mut snapshot = runs::tracked(&mut RunTracker::default(), attempts);
             snapshot.groups.clear();
 
             let problem = only(&snapshot);
             let id = "refused-request/group:billing//INVALID_SESSION_TIMEOUT";
-            assert_eq!(problem.id, id, "{program:?}, {is_refused}");
-            assert!(problem.text.starts_with(count), "{}", problem.text);
+            assert_eq!(problem.id, id, "{program:?}, {api}, {is_refused}");
+            let requests = format!("{count} {api}");
+            assert!(problem.text.starts_with(&requests), "{}", problem.text);
         }
     }
 }
