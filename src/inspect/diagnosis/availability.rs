@@ -15,7 +15,7 @@ use klar_model::{
 #[non_exhaustive]
 pub enum PartitionAvailability {
     Available,
-    /// It has no leader, or its leader is down, paused or fenced, so it can be neither written nor read.
+    /// It has no leader, or its leader is down, paused or fenced. Only a fenced one may still serve its old clients.
     Offline,
     /// Producers are waiting at this broker, which does not know that it is no longer the leader.
     StaleLeader(BrokerId),
@@ -86,7 +86,7 @@ impl AvailabilityCheck {
         })
     }
 
-    /// Whether the partition can be neither written nor read.
+    /// Whether the partition has no working leader.
     pub fn is_offline(&self, partition: &PartitionSnapshot) -> bool {
         partition.leader.is_none_or(|leader| {
             let state = partition.replica(leader).map(|replica| replica.state);
@@ -120,12 +120,6 @@ impl AvailabilityCheck {
             PartitionAvailability::Available
         }
     }
-}
-
-/// Whether a broker still serves a partition that has no leader, because it has not learnt that it was fenced.
-pub(crate) fn has_unaware_leader(partition: &PartitionSnapshot) -> bool {
-    let mut replicas = partition.replicas.iter();
-    partition.leader.is_none() && replicas.any(|replica| replica.is_stale_leader)
 }
 
 fn ordered(a: BrokerId, b: BrokerId) -> (BrokerId, BrokerId) {

@@ -7,7 +7,7 @@
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_model::{
     Acks, BrokerState, ClientRoutes, ClusterSnapshot, ConsumerState, InFlightRequest,
-    NamedPartition, Requester, WaitReason, one_line,
+    NamedPartition, PartitionSnapshot, Requester, WaitReason, one_line,
 };
 
 use crate::flow::id_or_program;
@@ -117,6 +117,24 @@ fn is_silent(snapshot: &ClusterSnapshot, broker: BrokerId) -> bool {
     let state = snapshot.broker(broker).map(|broker| &broker.state);
     state == Some(&BrokerState::Paused)
         || state == Some(&BrokerState::Running) && snapshot.is_cut_off_from_clients(broker)
+}
+
+/// The broker that still serves a partition without a leader, because it has not learnt that it was fenced.
+pub(crate) fn serving_stale_leader(
+    snapshot: &ClusterSnapshot,
+    partition: &PartitionSnapshot,
+) -> Option<BrokerId> {
+    if partition.leader.is_some() {
+        return None;
+    }
+
+    let stale = partition
+        .replicas
+        .iter()
+        .filter(|replica| replica.is_stale_leader);
+    stale
+        .map(|replica| replica.broker)
+        .find(|broker| !is_silent(snapshot, *broker))
 }
 
 fn is_running_cut_off(snapshot: &ClusterSnapshot, broker: BrokerId) -> bool {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::BrokerId;
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::{StrandedCause, describe_link_waits, stranded_routes};
-use klar_model::{BrokerState, ClusterSnapshot, ConsumerState, named_brokers, one_line};
+use klar_model::{
+    BrokerState, ClusterSnapshot, ConsumerState, PartitionSnapshot, named_brokers, one_line,
+};
 use serde::Serialize;
 
 const MAX_NAMED_PARTITIONS: usize = 3;
@@ -124,31 +126,34 @@ fn of_participants(snapshot: &ClusterSnapshot) -> Vec<PrintedFault> {
 }
 
 fn stale_leaders(snapshot: &ClusterSnapshot) -> Vec<String> {
-    let mut led: BTreeMap<(BrokerId, bool), Vec<String>> = BTreeMap::new();
+    let mut led: BTreeMap<(BrokerId, &str), Vec<String>> = BTreeMap::new();
     for topic in snapshot.topics.iter().filter(|topic| !topic.internal) {
         for partition in &topic.partitions {
-            let is_replaced = partition.leader.is_some();
             let stale = partition.replicas.iter().filter(|one| one.is_stale_leader);
             for replica in stale.filter(|one| snapshot.is_cut_off(one.broker)) {
                 let name = format!("{}-{}", topic.name, partition.index);
-                led.entry((replica.broker, is_replaced))
-                    .or_default()
-                    .push(name);
+                let effect = stale_leader_effect(partition);
+                led.entry((replica.broker, effect)).or_default().push(name);
             }
         }
     }
 
-    let lines = led.iter().map(|((broker, is_replaced), names)| {
+    let lines = led.iter().map(|((broker, effect), names)| {
         let names = join_at_most(names, MAX_NAMED_PARTITIONS);
-        // Only a successor makes it truncate its log.
-        let effect = if *is_replaced {
-            "writes with acks=1 that reach it will be lost"
-        } else {
-            "its clients keep using it until they refresh their metadata"
-        };
         format!("Broker {broker} still thinks it leads {names}: {effect}")
     });
     lines.collect()
+}
+
+/// A stale leader truncates its log only if another broker has led in the meantime.
+fn stale_leader_effect(partition: &PartitionSnapshot) -> &'static str {
+    if partition.leader.is_some() {
+        "writes with acks=1 that reach it will be lost"
+    } else if partition.replicas.len() > 1 {
+        "writes with acks=1 that reach it may be lost"
+    } else {
+        "clients that reach it keep using it until they refresh their metadata"
+    }
 }
 
 /// One line for each client and broker.
@@ -183,4 +188,29 @@ fn stranded_clients(snapshot: &ClusterSnapshot) -> Vec<String> {
             format!("{client} {action} broker {broker}, {why}")
         });
     lines.take(MAX_STRANDED_CLIENTS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::ReplicaSnapshot;
+
+    use super::*;
+
+    #[test]
+    fn a_stale_leader_loses_writes_only_if_another_broker_can_lead() {
+        for (leader, replicas, effect) in [
+            (Some(2), 2, "will be lost"),
+            (None, 2, "may be lost"),
+            (None, 1, "until they refresh their metadata"),
+        ] {
+            let partition = PartitionSnapshot {
+                leader: leader.map(BrokerId),
+                replicas: (1..=replicas)
+                    .map(|id| ReplicaSnapshot::unknown(BrokerId(id)))
+                    .collect(),
+                ..PartitionSnapshot::default()
+            };
+            assert!(stale_leader_effect(&partition).ends_with(effect));
+        }
+    }
 }

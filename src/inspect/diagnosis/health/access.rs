@@ -2,17 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::Time;
 use klar_libraries::AdvisedClient;
 use klar_model::{ConnectionSnapshot, RefusalKind};
 
+use super::partitions::RECENT_MS;
 use super::refusals::{LastingRefusal, is_consumer};
 use super::{ProgressStep, StepOutcome, StepReport};
-use crate::flow::{ClientPlace, FlowGraph, chosen_name, place_of};
+use crate::AvailabilityCheck;
+use crate::flow::{ClientPlace, FlowDirection, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
 use crate::problems::{
     DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, ProblemSeverity, REJECTED, UNDER_MIN_ISR,
     UNREACHABLE_BROKERS,
 };
+use crate::stranded::serving_stale_leader;
 
 pub(crate) const OR_METADATA_ONLY: &str =
     " It may also be a tool that only needs metadata, or a producer that has nothing to send yet.";
@@ -120,6 +124,35 @@ impl<'a> ClientAccess<'a> {
             access.applications[index].connections.push(connection);
         }
         access
+    }
+
+    /// Whether an application still writes or reads all offline partitions of a topic, at leaders that were fenced.
+    pub fn uses_stale_leaders(
+        &self,
+        search: &ProblemSearch<'_>,
+        index: usize,
+        topic: &str,
+        direction: FlowDirection,
+    ) -> bool {
+        let is_recent = |last: Time| !search.has_reached(last.plus_ms(RECENT_MS));
+        let uses = |broker| {
+            let connections = self.applications[index].connections.iter();
+            let to_broker = connections.filter(|connection| connection.broker == broker);
+            let mut counts = to_broker.flat_map(|connection| match direction {
+                FlowDirection::Write => &connection.contact.activity.produced,
+                FlowDirection::Read => &connection.contact.activity.fetched,
+            });
+            counts.any(|count| *count.topic == *topic && count.last_record.is_some_and(is_recent))
+        };
+
+        let snapshot = search.snapshot;
+        let availability = AvailabilityCheck::new(snapshot);
+        let partitions = snapshot
+            .topic(topic)
+            .into_iter()
+            .flat_map(|topic| &topic.partitions);
+        let mut offline = partitions.filter(|partition| availability.is_offline(partition));
+        offline.all(|partition| serving_stale_leader(snapshot, partition).is_some_and(uses))
     }
 
     /// Finds or adds an application, with the id that the graph would give it.

@@ -329,11 +329,26 @@ impl<'a> ConsumerChecklist<'a> {
         time.is_some_and(|time| !self.survey.search.has_reached(time.plus_ms(RECENT_MS)))
     }
 
+    fn reads_from_stale_leaders(&self) -> bool {
+        let (Some(topic), Some(_)) = (self.topic, self.cause(&[OFFLINE_PARTITIONS])) else {
+            return false;
+        };
+        let survey = self.survey;
+        (survey.access).uses_stale_leaders(
+            survey.search,
+            self.application,
+            topic,
+            FlowDirection::Read,
+        )
+    }
+
     /// `position` describes where it waits, in case it has received nothing.
     pub fn add_receive_step(&mut self, position: String) {
         let last_record = self.edge.and_then(|edge| edge.last_active);
         self.check_refusals(ReceiveRecords);
-        if !self.survey.graph.applications[self.application].is_stopped {
+        if !self.survey.graph.applications[self.application].is_stopped
+            && !self.reads_from_stale_leaders()
+        {
             self.hold_up_by(
                 &[OFFLINE_PARTITIONS],
                 ReceiveRecords,

@@ -12,7 +12,6 @@ use super::partitions::RECENT_MS;
 use super::refusals::is_consumer;
 use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
-use crate::availability::has_unaware_leader;
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin_client};
 use crate::problems::search::{ProblemSearch, SETTLING_MS, is_closed_by_client};
 use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR};
@@ -142,7 +141,7 @@ impl<'a> ProducerSteps<'a> {
         let application = &self.graph.applications[index];
         let refused = |step| self.access.refused_step(index, step, None, Some(topic));
         let mut steps = Vec::from_iter(self.access.reach_step(index, None));
-        steps.push(refused(ReachLeader).unwrap_or_else(|| self.leader_step(index, topic, edge)));
+        steps.push(refused(ReachLeader).unwrap_or_else(|| self.leader_step(index, topic)));
         steps.push(
             refused(GetAcknowledged)
                 .unwrap_or_else(|| self.acknowledgement_step(index, topic, edge)),
@@ -178,27 +177,15 @@ impl<'a> ProducerSteps<'a> {
         }
     }
 
-    /// Whether the writes go on although partitions are offline, because their fenced leaders still take them.
-    fn writes_to_fenced_leader(&self, topic: &str, edge: Option<&FlowEdge>) -> bool {
-        let topic = self.search.snapshot.topic(topic).into_iter();
-        let partitions = topic.flat_map(|topic| &topic.partitions);
-        let mut offline = partitions.filter(|partition| self.availability.is_offline(partition));
-        let last_record = edge.and_then(|edge| edge.last_active);
-
-        offline.all(has_unaware_leader)
-            && last_record.is_some_and(|last| !self.search.has_reached(last.plus_ms(RECENT_MS)))
-    }
-
     /// It is pending until the detector of the cause has waited long enough.
-    fn leader_step(
-        &self,
-        index: usize,
-        topic: &str,
-        edge: Option<&FlowEdge>,
-    ) -> (StepReport, String) {
+    fn leader_step(&self, index: usize, topic: &str) -> (StepReport, String) {
         let application = &self.graph.applications[index];
         let offline = self.offline_partitions(topic);
-        if offline > 0 && self.writes_to_fenced_leader(topic, edge) {
+        if offline > 0
+            && self
+                .access
+                .uses_stale_leaders(self.search, index, topic, FlowDirection::Write)
+        {
             let detail = format!("{} offline", pluralize(offline, "partition"));
             let report = StepReport::new(ReachLeader, Pending, "Still writes", detail);
             return (report, "partitions offline".to_owned());

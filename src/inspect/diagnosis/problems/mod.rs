@@ -66,7 +66,7 @@ pub(crate) const MISSPELT_TOPIC: &str = "misspelt-topic";
 /// After a restart, the consumer cannot continue where it stopped. Commit after processing.
 /// Title: "billing commits nothing"
 pub(crate) const NO_COMMITS: &str = "no-commits";
-/// Partitions have no leader, so clients can neither write nor read them. Bring back the broker that the problem names.
+/// Partitions have no leader, so clients cannot find a broker for them. Bring back the broker that the problem names.
 /// Title: "2 partitions are offline"
 pub(crate) const OFFLINE_PARTITIONS: &str = "offline-partitions";
 /// A `read_committed` consumer cannot read past an unfinished transaction. Commit or abort the transaction.

@@ -11,8 +11,8 @@ use klar_model::{
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, SETTLING_MS};
 use super::{OFFLINE_PARTITIONS, UNDER_MIN_ISR};
-use crate::availability::has_unaware_leader;
 use crate::faults::{is_running, lost_majority};
+use crate::stranded::serving_stale_leader;
 use crate::{AvailabilityCheck, PartitionAvailability};
 
 const MAX_NAMED_TOPICS: usize = 3;
@@ -174,10 +174,13 @@ fn offline_problem(
     let partitions = pluralize(affected.len() as u64, "partition");
     let verb = if affected.len() == 1 { "is" } else { "are" };
     let topics = topic_list(&problem.subject.affected_topics);
-    let text = if affected.iter().any(|(_, one)| has_unaware_leader(one)) {
+    let mut offline = affected.iter().map(|(_, partition)| partition);
+    let text = if offline
+        .any(|partition| serving_stale_leader(search.snapshot, partition).is_some())
+    {
         format!(
             "{brokers}Clients find no leader for {partitions} of {topics}, because {reason}. \
-             Those that have not refreshed their metadata still use the fenced broker."
+             Clients that have not refreshed their metadata still use the fenced broker."
         )
     } else {
         format!(

@@ -154,6 +154,12 @@ impl FaultWording<'_> {
         if !offline.is_empty() {
             let are = if offline.len() == 1 { "is" } else { "are" };
             let names = self.partition_names(&offline);
+            // A fenced broker that runs goes on serving the clients that have not refreshed their metadata.
+            if matches!(self.kind, FaultKind::Cut { .. } | FaultKind::Silent) {
+                return format!(
+                    "{names} {are} offline, so clients that look for a leader find none."
+                );
+            }
             return format!("{names} {are} offline and cannot be written or read.");
         }
         if !self.leaderless().is_empty() || self.failures.has_pending() {

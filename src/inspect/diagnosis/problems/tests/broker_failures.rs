@@ -104,51 +104,84 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
     assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
 }
 
+/// Broker 1 was fenced without learning of it, and `payments` has no other replica. A producer has a connection to `broker`.
+fn with_stale_leader(broker: i32, written_seconds_ago: i64) -> ClusterSnapshot {
+    let mut snapshot = system("payments");
+    kill_broker(&mut snapshot);
+    snapshot.events.clear();
+    snapshot.groups.clear();
+    snapshot.lost_connections.clear();
+
+    let mut producer = connection(1);
+    producer.broker = BrokerId(broker);
+    producer.contact.activity = ClientActivity::default();
+    let activity = &mut producer.contact.activity;
+    activity.on_produced(
+        ago(written_seconds_ago),
+        &"payments".into(),
+        5,
+        ProducerId::NONE,
+    );
+    snapshot.connections = vec![producer];
+
+    snapshot.brokers[0].state = BrokerState::Running;
+    snapshot.brokers[0].registration = Some(RegistrationSnapshot {
+        broker: BrokerId(1),
+        epoch: BrokerEpoch(1),
+        fenced: true,
+        in_controlled_shutdown: false,
+    });
+    let offline = partition(&mut snapshot);
+    offline.leader = None;
+    offline.replicas = vec![ReplicaSnapshot::unknown(BrokerId(1))];
+    offline.replicas[0].is_stale_leader = true;
+    snapshot
+}
+
 #[test]
 fn a_fenced_broker_that_still_takes_writes_does_not_block_its_producer() {
-    for (is_unaware, written_s_ago, state) in [
-        (true, 1, HealthState::Unknown),
-        (true, 60, HealthState::Blocked),
-        (false, 1, HealthState::Blocked),
+    use HealthState::{Blocked, Unknown};
+    let mut paused = with_stale_leader(1, 1);
+    paused.brokers[0].state = BrokerState::Paused;
+
+    for (case, snapshot, is_served, state) in [
+        ("it writes", with_stale_leader(1, 1), true, Unknown),
+        (
+            "it has stopped writing",
+            with_stale_leader(1, 60),
+            true,
+            Blocked,
+        ),
+        (
+            "it writes only elsewhere",
+            with_stale_leader(2, 1),
+            true,
+            Blocked,
+        ),
+        ("the broker is paused", paused, false, Blocked),
     ] {
-        let mut snapshot = system("payments");
-        kill_broker(&mut snapshot);
-        snapshot.events.clear();
-        snapshot.groups.clear();
-        snapshot.lost_connections.clear();
-        snapshot.connections = vec![connection(1)];
-        snapshot.connections[0].contact.activity = ClientActivity::default();
-        let activity = &mut snapshot.connections[0].contact.activity;
-        activity.on_produced(ago(written_s_ago), &"payments".into(), 5, ProducerId::NONE);
-
-        snapshot.brokers[0].state = BrokerState::Running;
-        snapshot.brokers[0].registration = Some(RegistrationSnapshot {
-            broker: BrokerId(1),
-            epoch: BrokerEpoch(1),
-            fenced: true,
-            in_controlled_shutdown: false,
-        });
-        let offline = partition(&mut snapshot);
-        offline.leader = None;
-        offline.replicas = vec![ReplicaSnapshot::unknown(BrokerId(1))];
-        offline.replicas[0].is_stale_leader = is_unaware;
-
         let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
         let text = &report.problems[0].text;
-        assert_eq!(
-            text.contains("still use the fenced broker"),
-            is_unaware,
-            "{text}"
-        );
+        assert_eq!(text.contains("still use the fenced"), is_served, "{case}");
         assert_eq!(
             text.contains("neither write nor read"),
-            !is_unaware,
-            "{text}"
+            !is_served,
+            "{case}"
         );
-        assert_eq!(
-            report.progress[0].state, state,
-            "{is_unaware}, {written_s_ago}"
-        );
+        assert_eq!(report.progress[0].state, state, "{case}");
+    }
+}
+
+#[test]
+fn a_fenced_broker_that_still_sends_records_does_not_block_its_consumer() {
+    for (fetched_seconds_ago, is_blocked) in [(1, false), (60, true)] {
+        let mut snapshot = with_stale_leader(1, 1);
+        let activity = &mut snapshot.connections[0].contact.activity;
+        *activity = ClientActivity::default();
+        activity.on_fetched(ago(fetched_seconds_ago), &"payments".into(), 5);
+
+        let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(report.progress[0].state == HealthState::Blocked, is_blocked);
     }
 }
 
