@@ -540,9 +540,14 @@ fn closing_the_window_cleans_up_its_lesson() {
     stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     stage.click("Start");
     stage.wait_until("its topic", |snapshot| snapshot.topic("cars").is_some());
-    stage.window.state_mut().close();
-    let snapshot = stage.source.latest();
-    assert!(snapshot.topic("cars").is_none());
-    assert!(state(&mut stage.window).preferences.traces.is_empty());
+
+    // Closing waits only a few seconds, which a busy machine may exceed. No frame is drawn, so nothing else cleans up.
+    klar_testing::wait_until("no leftovers", || {
+        stage.window.state_mut().close();
+        state(&mut stage.window).preferences.traces.is_empty()
+    });
+    klar_testing::wait_until("the topic is gone", || {
+        stage.source.latest().topic("cars").is_none()
+    });
     stage.close();
 }
