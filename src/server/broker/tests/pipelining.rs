@@ -103,7 +103,7 @@ fn each_request_has_its_own_timeout_and_its_own_acknowledgement() {
     );
 }
 
-/// An isolated leader may get no other input, and its last snapshot would show the request for ever.
+/// An isolated leader may get no other input, and its last snapshot would keep showing the request.
 #[test]
 fn a_request_that_times_out_makes_a_new_snapshot_due() {
     let (mut cluster, client) = connected(Durability::Os);

@@ -25,7 +25,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let metrics = [
         HealthMetric {
             name: "Offline",
-            description: "Partitions without a working leader. They cannot be written or read.",
+            description: "Partitions without a working leader. Clients that look for one find none.",
             partitions: problems.offline,
             color: theme.bad,
         },
