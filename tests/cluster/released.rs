@@ -149,6 +149,16 @@ fn three_brokers_of_6a620f2e_open_whole() {
     opens_whole("6a620f2e/three-brokers");
 }
 
+#[test]
+fn one_broker_of_8d0b99c6_opens_whole() {
+    opens_whole("8d0b99c6/one-broker");
+}
+
+#[test]
+fn three_brokers_of_8d0b99c6_open_whole() {
+    opens_whole("8d0b99c6/three-brokers");
+}
+
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
 #[test]
 fn brokers_under_kafkas_record_numbers_are_kept() {
@@ -210,6 +220,11 @@ fn schemas_security_and_share_groups_of_14d1cea1_are_kept() {
 #[test]
 fn schemas_security_and_share_groups_of_6a620f2e_are_kept() {
     expect_schemas_security_and_share_groups("6a620f2e");
+}
+
+#[test]
+fn schemas_security_and_share_groups_of_8d0b99c6_are_kept() {
+    expect_schemas_security_and_share_groups("8d0b99c6");
 }
 
 /// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
