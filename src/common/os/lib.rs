@@ -31,8 +31,8 @@ pub use socket_owners::{
 };
 pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{
-    HeldDirectory, MAPS_FILES, absolute, make_private_dir, owner, read_at, restrict_to_owner,
-    retry_if_busy, sync_path, verbatim_path, volume, write_all_at,
+    HeldDirectory, MAPS_FILES, absolute, forbid_deletion, make_private_dir, owner, read_at,
+    restrict_to_owner, retry_if_busy, sync_path, verbatim_path, volume, write_all_at,
 };
 pub use this::local::{
     LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_paths,

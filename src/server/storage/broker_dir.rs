@@ -39,8 +39,12 @@ const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const CLEAN_STOP_FILE: &str = "clean-stop";
 
 /// An exclusive lock on a data directory. It is released on drop, or by the kernel when the process dies.
+///
+/// It locks the directory itself, because a user may delete `.lock` as if it were stale. It also locks that file, which
+/// is all that earlier releases lock, and all that Windows and some network file systems can.
 #[derive(Debug)]
 pub struct DirLock {
+    _dir: Option<File>,
     _file: File,
 }
 
@@ -48,15 +52,20 @@ impl DirLock {
     /// Locks the directory, making it if it is missing.
     pub fn acquire(root: &Path) -> Result<DirLock, StorageError> {
         std::fs::create_dir_all(root).map_err(StorageError::io("make", root))?;
+        let dir = lock_directory(root)?;
+
         let path = root.join(LOCK_FILE);
-        let file = OpenOptions::new()
-            .create(true)
-            .write(true)
-            .truncate(false)
+        let mut options = OpenOptions::new();
+        options.create(true).write(true).truncate(false);
+        klar_os::forbid_deletion(&mut options);
+        let file = options
             .open(&path)
             .map_err(StorageError::io("open", &path))?;
         match file.try_lock() {
-            Ok(()) => Ok(DirLock { _file: file }),
+            Ok(()) => Ok(DirLock {
+                _dir: dir,
+                _file: file,
+            }),
             Err(TryLockError::WouldBlock) => Err(StorageError::Locked {
                 path: root.to_owned(),
             }),
@@ -64,12 +73,32 @@ impl DirLock {
         }
     }
 
-    /// Locks a directory that an exited process left behind. Returns `None` if it is still locked or never was.
+    /// Locks a directory that an exited process left behind, in order to delete it. Returns `None` if it is still locked
+    /// or never was.
     pub fn acquire_abandoned(root: &Path) -> Option<DirLock> {
+        // The file is opened first, so that a directory that is just being created is left to its owner.
         let file = OpenOptions::new().write(true).open(root.join(LOCK_FILE));
         let file = file.ok()?;
+        let dir = lock_directory(root).ok()?;
         file.try_lock().ok()?;
-        Some(DirLock { _file: file })
+        Some(DirLock {
+            _dir: dir,
+            _file: file,
+        })
+    }
+}
+
+/// Locks the directory itself. Returns `None` where a directory cannot be opened or locked.
+fn lock_directory(root: &Path) -> Result<Option<File>, StorageError> {
+    let Ok(dir) = File::open(root) else {
+        return Ok(None);
+    };
+    match dir.try_lock() {
+        Ok(()) => Ok(Some(dir)),
+        Err(TryLockError::WouldBlock) => Err(StorageError::Locked {
+            path: root.to_owned(),
+        }),
+        Err(TryLockError::Error(_)) => Ok(None),
     }
 }
 

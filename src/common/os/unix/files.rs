@@ -1,7 +1,7 @@
 //! Files and directories.
 
 use std::borrow::Cow;
-use std::fs::{self, DirBuilder, File, Metadata, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -27,6 +27,9 @@ pub fn write_all_at(file: &File, bytes: &[u8], at: u64) -> io::Result<()> {
 pub fn sync_path(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
+
+/// Keeps other programs from deleting or renaming the file while it is open, where the system can. Unix cannot.
+pub fn forbid_deletion(_options: &mut OpenOptions) {}
 
 /// A directory that is held open, so that no other one can get its identity.
 pub struct HeldDirectory(File);

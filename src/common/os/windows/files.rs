@@ -12,7 +12,8 @@ use windows_sys::Win32::Foundation::{
     ERROR_ACCESS_DENIED, ERROR_DELETE_PENDING, ERROR_DIR_NOT_EMPTY, ERROR_SHARING_VIOLATION,
 };
 use windows_sys::Win32::Storage::FileSystem::{
-    CreateDirectoryW, FILE_FLAG_BACKUP_SEMANTICS, GetDiskFreeSpaceExW,
+    CreateDirectoryW, FILE_FLAG_BACKUP_SEMANTICS, FILE_SHARE_READ, FILE_SHARE_WRITE,
+    GetDiskFreeSpaceExW,
 };
 
 use super::this_user::OnlyThisUser;
@@ -56,6 +57,11 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
         Err(_) if path.is_dir() => Ok(()),
         synced => synced,
     }
+}
+
+/// By default, `std` also shares the right to delete.
+pub fn forbid_deletion(options: &mut OpenOptions) {
+    options.share_mode(FILE_SHARE_READ | FILE_SHARE_WRITE);
 }
 
 /// Windows has no stable interface in `std` for a directory's identity, so a replaced one is not recognized.

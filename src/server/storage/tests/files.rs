@@ -154,6 +154,37 @@ fn a_directory_is_locked_exclusively_and_keeps_its_cluster_id() {
 }
 
 #[test]
+#[cfg(unix)]
+fn a_directory_stays_locked_after_its_lock_file_is_deleted() {
+    let temp = tempfile::tempdir().unwrap();
+    let lock_file = temp.path().join(".lock");
+    let lock = DirLock::acquire(temp.path()).unwrap();
+    std::fs::remove_file(&lock_file).unwrap();
+
+    let error = DirLock::acquire(temp.path()).unwrap_err();
+    assert!(matches!(error, StorageError::Locked { .. }));
+    std::fs::write(&lock_file, b"").unwrap();
+    assert!(DirLock::acquire_abandoned(temp.path()).is_none());
+
+    drop(lock);
+    assert!(DirLock::acquire_abandoned(temp.path()).is_some());
+}
+
+#[test]
+fn a_release_that_locks_only_the_lock_file_excludes_and_is_excluded() {
+    let temp = tempfile::tempdir().unwrap();
+    let earlier_release = std::fs::File::create(temp.path().join(".lock")).unwrap();
+    earlier_release.try_lock().unwrap();
+    let error = DirLock::acquire(temp.path()).unwrap_err();
+    assert!(matches!(error, StorageError::Locked { .. }));
+    assert!(DirLock::acquire_abandoned(temp.path()).is_none());
+
+    earlier_release.unlock().unwrap();
+    let _lock = DirLock::acquire(temp.path()).unwrap();
+    earlier_release.try_lock().unwrap_err();
+}
+
+#[test]
 fn everything_klar_writes_can_be_dumped() {
     let temp = tempfile::tempdir().unwrap();
     let mut disk = crate::RealDisk::new();
