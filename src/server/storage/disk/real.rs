@@ -2,7 +2,8 @@
 //!
 //! It keeps the most recently used files open and the most recently read parts of files mapped, so that 10,000 partitions
 //! need neither 10,000 descriptors nor an `open` per append. On platforms where a mapped file cannot be truncated or
-//! removed, it reads instead and caches the indexes. It does not lock or validate anything.
+//! removed, and on file systems that refuse maps, it reads instead and caches the indexes. It does not lock or validate
+//! anything.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -42,6 +43,8 @@ pub struct RealDisk {
     files: PathLru<File>,
     /// Whether files are mapped. Otherwise `maps` has what was read from the beginning of files.
     use_mmap: bool,
+    /// [`map_file`], except in tests of a file system that refuses maps.
+    map_file: fn(&File, u64, usize) -> io::Result<Bytes>,
     maps: PathLru<FileWindow>,
     buffers: BufferPool,
     /// The directory that [`Disk::is_replaced`] was last asked about.
@@ -125,6 +128,7 @@ impl Default for RealDisk {
             max_open_files: RealDisk::open_file_limit(klar_os::open_files()),
             files: PathLru::default(),
             use_mmap: klar_os::MAPS_FILES,
+            map_file,
             maps: PathLru::default(),
             buffers: BufferPool::default(),
             watched: None,
@@ -191,10 +195,19 @@ impl RealDisk {
         let start = range.start - range.start % WINDOW_ALIGNMENT;
         let end = (start + WINDOW_BYTES).clamp(range.end, file_len);
         let len = usize::try_from(end - start).map_err(io::Error::other)?;
-        // SAFETY: nobody cuts off or rewrites bytes that were given out of a map while they are held, and the
-        // directory lock keeps a second program away; see `Disk::read_shared`.
-        let map = unsafe { MmapOptions::new().offset(start).len(len).map(&file)? };
-        let bytes = Bytes::from_owner(map);
+        let bytes = match (self.map_file)(&file, start, len) {
+            Ok(bytes) => bytes,
+            Err(error) => {
+                // File systems refuse with different errors: virtiofs without a cache says ENODEV. Only a lack of
+                // address space may pass.
+                if error.kind() != io::ErrorKind::OutOfMemory {
+                    self.use_mmap = false;
+                    self.maps = PathLru::default();
+                }
+                let len = usize::try_from(range.end - range.start).map_err(io::Error::other)?;
+                return self.read_at(path, range.start, len);
+            }
+        };
         let window = FileWindow { start, bytes };
         let read = window.slice(range).expect("the window covers the range");
         self.cache_map(path, window);
@@ -220,6 +233,14 @@ impl RealDisk {
         self.cache_map(path, FileWindow { start: 0, bytes });
         Ok(read)
     }
+}
+
+/// Maps `len` bytes of a file from `start` on.
+fn map_file(file: &File, start: u64, len: usize) -> io::Result<Bytes> {
+    // SAFETY: nobody cuts off or rewrites bytes that were given out of a map while they are held, and the
+    // directory lock keeps a second program away; see `Disk::read_shared`.
+    let map = unsafe { MmapOptions::new().offset(start).len(len).map(file)? };
+    Ok(Bytes::from_owner(map))
 }
 
 impl Disk for RealDisk {
@@ -451,6 +472,26 @@ mod tests {
             let gone = disk.read_shared(&path, 0, 6).unwrap_err();
             assert_eq!(gone.kind(), io::ErrorKind::NotFound);
         }
+    }
+
+    #[test]
+    fn a_file_system_that_refuses_maps_is_read_without_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("00.log");
+        let mut disk = RealDisk {
+            use_mmap: true,
+            map_file: |_, _, _| Err(io::ErrorKind::OutOfMemory.into()),
+            ..RealDisk::new()
+        };
+        disk.write_at(&path, 0, b"abc").unwrap();
+        assert_eq!(&disk.read_shared(&path, 1, 9).unwrap()[..], b"bc");
+        assert!(disk.use_mmap, "a lack of memory may pass");
+
+        disk.map_file = |_, _, _| Err(io::ErrorKind::Unsupported.into());
+        assert_eq!(&disk.read_shared(&path, 0, 2).unwrap()[..], b"ab");
+        assert!(!disk.use_mmap);
+        disk.write_at(&path, 3, b"def").unwrap();
+        assert_eq!(&disk.read_shared(&path, 0, 9).unwrap()[..], b"abcdef");
     }
 
     #[test]
