@@ -2,7 +2,10 @@
 //!
 //! A batch costs at most one copy in memory (none if its bytes are not shared) and one write call. Either the whole
 //! batch is in the log afterwards or the log is unchanged: a short write is rolled back at once or, if that fails too,
-//! before the next append.
+//! before the next append. A log that finds its directory or its active segment deleted takes no more writes, and counts
+//! as damaged.
+
+use std::io::ErrorKind;
 
 use bytes::{Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset};
@@ -16,7 +19,7 @@ use super::aborted::MAX_ABORTED_PER_SEGMENT;
 use super::config::{LogConfig, TimestampType};
 use super::disk::Disk;
 use super::error::{AppendError, StorageError};
-use super::log::{Log, LogNotice};
+use super::log::{LOST_FILES_CAUSE, Log, LogNotice};
 use super::producers::{MarkerAppend, SequenceCheck};
 use super::segment::{LOG_EXT, Segment, segment_path};
 use super::snapshots::drop_old_snapshots;
@@ -50,6 +53,8 @@ impl Log {
         as_leader: LeaderEpoch,
     ) -> Result<AppendInfo, AppendError> {
         let header = self.config.validate_header(&batch)?;
+        // Not even a duplicate is acknowledged, because its original is gone.
+        self.refuse_if_files_lost()?;
         self.finish_truncation(disk, now)?;
         if let SequenceCheck::Duplicate(known) = self.producers.check_batch(&header)?
             && !is_planted(PlantedBug::AcceptsDuplicates)
@@ -177,6 +182,7 @@ impl Log {
         latest: Option<i64>,
         batch: &[u8],
     ) -> Result<(), AppendError> {
+        self.refuse_if_files_lost()?;
         self.sync.check_writable(&self.dir)?;
         self.try_write(disk, |log, disk| {
             log.roll_back_torn_write(disk)?;
@@ -219,8 +225,56 @@ impl Log {
         step: impl FnOnce(&mut Log, &mut dyn Disk) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         let result = step(self, disk);
+        if let Err(StorageError::Io { source, .. }) = &result
+            && source.kind() == ErrorKind::NotFound
+            && self.are_files_missing(disk)
+        {
+            self.on_files_lost();
+        }
+        self.refuse_if_files_lost()?;
         self.record_write_result(&result);
         result
+    }
+
+    /// Whether the directory is gone, or the active segment's file lacks batches that were written to it.
+    fn are_files_missing(&self, disk: &mut dyn Disk) -> bool {
+        let listed = disk.list(&self.dir);
+        if listed.is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+            return true;
+        }
+        // An unfinished truncation may have removed or shortened the file itself.
+        if self.pending_truncation.is_some() {
+            return false;
+        }
+
+        let active = self.segments.active();
+        match disk.len(&active.path(&self.dir)) {
+            Ok(len) => len < active.summary.bytes,
+            Err(error) => error.kind() == ErrorKind::NotFound && active.summary.bytes > 0,
+        }
+    }
+
+    /// Stops writes and syncs until the log is opened again.
+    fn on_files_lost(&mut self) {
+        self.has_lost_files = true;
+        // A sync skips missing files, so it would report the lost records as durable.
+        self.sync.failed = Some(LOST_FILES_CAUSE.to_owned());
+        // The end of an earlier failure, such as a full disk, must not be reported as a recovery.
+        self.write_error = None;
+        self.notices.push(LogNotice::WriteFailed {
+            path: self.dir.clone(),
+            cause: LOST_FILES_CAUSE.to_owned(),
+        });
+    }
+
+    fn refuse_if_files_lost(&self) -> Result<(), StorageError> {
+        if !self.has_lost_files {
+            return Ok(());
+        }
+        Err(StorageError::Damaged {
+            path: self.dir.clone(),
+            cause: LOST_FILES_CAUSE.to_owned(),
+        })
     }
 
     /// Call when the disk has room again, so that a log that nobody writes to stops reporting its last failure.
@@ -260,9 +314,12 @@ impl Log {
         let Err(source) = disk.write_at(&path, position, batch) else {
             return Ok(());
         };
-        self.has_torn_write = true;
-        // If the rollback fails, it is retried before the next append.
-        let _ = self.roll_back_torn_write(disk);
+        // If the file is gone, a rollback would resize another one that has taken its place.
+        if source.kind() != ErrorKind::NotFound {
+            self.has_torn_write = true;
+            // If the rollback fails, it is retried before the next append.
+            let _ = self.roll_back_torn_write(disk);
+        }
         Err(StorageError::io("write", &path)(source))
     }
 
@@ -278,7 +335,7 @@ impl Log {
         let active = self.segments.active();
         let path = active.path(&self.dir);
         match disk.truncate(&path, active.summary.bytes) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(StorageError::io("shorten", &path)(error));
             }
             _ => self.has_torn_write = false,

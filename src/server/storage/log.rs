@@ -38,6 +38,8 @@ pub const LOG_START_FILE: &str = "log-start-offset-checkpoint";
 pub const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 /// File name ending of a producer snapshot; its name is the offset it was taken at.
 pub const SNAPSHOT_EXT: &str = "snapshot";
+/// Why a log that has lost its files refuses writes.
+pub(super) const LOST_FILES_CAUSE: &str = "its files were deleted or moved while klar was running";
 
 /// One replica's log.
 #[derive(Debug)]
@@ -63,6 +65,8 @@ pub struct Log {
     pub(super) sync: SyncState,
     /// The file holds bytes behind the last batch that a failed write left.
     pub(super) has_torn_write: bool,
+    /// Somebody else deleted or moved the directory or the active segment while the log was open.
+    pub(super) has_lost_files: bool,
     /// The target of a truncation that failed half way. Later records count as removed, and the truncation must be
     /// completed before the log is appended to or closed.
     pub(super) pending_truncation: Option<Offset>,
@@ -141,7 +145,7 @@ pub struct RecoveryReport {
 /// Why a log is not to be relied on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFault {
-    /// Records below the recovery point are damaged or missing.
+    /// Records below the recovery point are damaged or missing, or the log's files were deleted.
     Damaged,
     /// A sync failed: what was written since the one before may be lost although reads still show it.
     SyncFailed,
@@ -258,7 +262,7 @@ impl Log {
         let start = self.log_start;
         let damages = self.segments.iter().flat_map(|s| &s.damaged_ranges);
         let mut damages = damages.chain(&self.gaps);
-        if damages.any(|damage| damage.below > start) {
+        if self.has_lost_files || damages.any(|damage| damage.below > start) {
             return Some(LogFault::Damaged);
         }
         let failed = self.sync.failed.is_some();
@@ -267,6 +271,9 @@ impl Log {
 
     /// A sentence about what is wrong now: damage, or a disk that refuses writes.
     pub fn problem_description(&self) -> Option<String> {
+        if self.has_lost_files {
+            return Some(format!("Writes fail: {LOST_FILES_CAUSE}."));
+        }
         if let Some(cause) = &self.sync.failed {
             return Some(format!(
                 "A sync failed ({cause}): no writes until it is opened again."

@@ -110,6 +110,7 @@ impl Log {
             has_followers: false,
             sync: SyncState::default(),
             has_torn_write: false,
+            has_lost_files: false,
             pending_truncation: None,
             write_error: None,
             notices: Vec::new(),

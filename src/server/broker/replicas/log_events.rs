@@ -53,10 +53,27 @@ impl ReplicaManager {
             match note {
                 LogNotice::Rolled { .. } => self.flushes.sync_early(now),
                 LogNotice::Damaged { .. } => self.mark_lost_if_damaged(now, key),
+                LogNotice::WriteFailed { .. } => self.on_write_failed(now, key),
                 _ => {}
             }
             node.emit_event(log_note_event(&topic, key.1, note));
         }
+    }
+
+    /// Gives up a replica whose failed write is final, as it is when its files were deleted.
+    fn on_write_failed(&mut self, now: Time, key: PartitionKey) {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
+            return;
+        };
+        if !partition.log.as_ref().is_some_and(Log::sync_failed) {
+            return;
+        }
+
+        // These requests may wait for a sync that will never begin.
+        self.pending_wakeups
+            .ack_waiters
+            .extend(&partition.ack_waiters);
+        self.mark_lost_if_damaged(now, key);
     }
 }
 

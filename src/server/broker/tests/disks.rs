@@ -356,3 +356,28 @@ fn deleting_records_and_checkpoints_sync_nothing_on_the_brokers_thread() {
     assert_eq!(rig.fetch("t", 0, 1).0, 1);
     assert_eq!(rig.fetch("t", 0, 2).1.len(), 1);
 }
+
+#[test]
+fn a_sole_replica_whose_files_are_deleted_refuses_writes_and_says_why() {
+    for durability in [Durability::Os, Durability::Batch] {
+        for is_directory in [true, false] {
+            let mut rig = TestBroker::with(durability, &[]);
+            rig.create("t", 2, &[]);
+            assert_eq!(rig.produce("t", 0, &["a"]), (0, 0));
+            if is_directory {
+                rig.disk.remove_dir_all(&path("t-0")).unwrap();
+            } else {
+                rig.disk.remove(&path(LOG)).unwrap();
+            }
+
+            assert_eq!(rig.produce("t", 0, &["b"]).0, STORAGE_ERROR);
+            rig.pass_ms(20_000);
+            assert_eq!(rig.produce("t", 0, &["b"]).0, STORAGE_ERROR);
+            assert_eq!(
+                failures(&rig),
+                ["its files were deleted or moved while klar was running"]
+            );
+            assert_eq!(rig.produce("t", 1, &["c"]), (0, 0));
+        }
+    }
+}

@@ -12,6 +12,8 @@ use crate::cluster::TestCluster;
 const SEGMENT: &str = "orders-0/00000000000000000000.log";
 /// CORRUPT_MESSAGE.
 const CORRUPT: i16 = 2;
+/// KAFKA_STORAGE_ERROR.
+const STORAGE_ERROR: i16 = 56;
 
 /// Five brokers, so that two may be dead, and a topic on some of them; its leader and its other replicas.
 fn with_topic(factor: i16) -> (TestCluster, BrokerId, Vec<BrokerId>) {
@@ -144,4 +146,47 @@ fn a_leader_whose_sync_failed_lets_another_lead_and_fetches_all_again() {
     let next = cluster.leader(others[0], "orders").unwrap();
     assert_eq!(cluster.produce(next, "orders", &["c"]), (0, 2));
     assert_eq!(held(&mut cluster, leader), held(&mut cluster, next));
+}
+
+#[test]
+fn a_leader_whose_directory_is_deleted_while_it_runs_lets_another_lead_and_fetches_all_again() {
+    let (mut cluster, leader, others) = with_topic(3);
+    assert_eq!(cluster.produce(leader, "orders", &["a"]), (0, 0));
+    wait_for_isr(&mut cluster, leader, 3);
+    let dir = format!("/d/broker-{leader}/orders-0");
+    let mut disk = cluster.disk(leader);
+    disk.remove_dir_all(Path::new(&dir)).unwrap();
+
+    assert_eq!(cluster.produce(leader, "orders", &["b"]).0, STORAGE_ERROR);
+    cluster.wait_for("it begins anew", |cluster| {
+        rebuilt(cluster, leader).is_some()
+    });
+    cluster.pass_ms(2_000);
+    wait_for_isr(&mut cluster, others[0], 3);
+
+    let next = cluster.leader(others[0], "orders").unwrap();
+    assert_eq!(cluster.produce(next, "orders", &["b"]), (0, 1));
+    assert_eq!(held(&mut cluster, leader), held(&mut cluster, next));
+}
+
+#[test]
+fn a_follower_whose_segment_is_deleted_while_it_runs_fetches_all_again() {
+    let (mut cluster, leader, others) = with_topic(3);
+    assert_eq!(cluster.produce(leader, "orders", &["a"]), (0, 0));
+    wait_for_isr(&mut cluster, leader, 3);
+    let follower = others[0];
+    let segment = format!("/d/broker-{follower}/{SEGMENT}");
+    let mut disk = cluster.disk(follower);
+    disk.remove(Path::new(&segment)).unwrap();
+
+    let client = cluster.connect(leader);
+    cluster.write_unacked(client, "orders", &["b"]);
+    cluster.wait_for("it begins anew", |cluster| {
+        rebuilt(cluster, follower).is_some()
+    });
+    cluster.wait_for("it has both records", |cluster| {
+        held(cluster, follower).0 == Offset(2)
+    });
+    wait_for_isr(&mut cluster, leader, 3);
+    assert_eq!(held(&mut cluster, follower), held(&mut cluster, leader));
 }

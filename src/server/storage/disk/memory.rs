@@ -397,6 +397,7 @@ impl Disk for MemoryDisk {
         let mut state = self.state.borrow_mut();
         let file = match state.names.files.get(path) {
             Some(file) => *file,
+            None if at > 0 => return Err(not_found(path)),
             None => {
                 check_name(path)?;
                 let parent = path.parent().unwrap_or(Path::new(""));

@@ -46,8 +46,10 @@ pub struct VolumeSpace {
 
 /// A disk: files by path, no handles to keep.
 pub trait Disk {
-    /// Writes `bytes` at `at` in one call, creating the file if it is missing. On an error any prefix
-    /// of `bytes` may have been written.
+    /// Writes `bytes` at `at` in one call. On an error any prefix of `bytes` may have been written.
+    ///
+    /// Only a write at 0 creates a missing file. Success means that the bytes are in the file at `path`: if somebody
+    /// else has deleted or moved it, the error is [`io::ErrorKind::NotFound`].
     fn write_at(&mut self, path: &Path, at: u64, bytes: &[u8]) -> io::Result<()>;
 
     /// Reads up to `len` bytes from `at`; fewer only where the file ends.

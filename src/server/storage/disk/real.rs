@@ -165,6 +165,18 @@ impl RealDisk {
         self.maps.forget(path);
     }
 
+    /// Checks that a write that ended at `end` went into the file at `path`, because an open file takes writes even after
+    /// it was deleted. Its link count would miss a folder that was moved to the trash, and a file with a second link.
+    fn check_written(&mut self, path: &Path, end: u64) -> io::Result<()> {
+        let error = match self.len(path) {
+            Ok(len) if len >= end => return Ok(()),
+            Ok(_) => io::Error::new(io::ErrorKind::NotFound, "another file has taken its place"),
+            Err(error) => error,
+        };
+        self.forget(path);
+        Err(error)
+    }
+
     fn mapped_bytes(&self) -> usize {
         self.maps
             .by_path
@@ -248,7 +260,8 @@ impl Disk for RealDisk {
         if !self.use_mmap {
             self.maps.forget(path);
         }
-        klar_os::write_all_at(self.file(path, true)?, bytes, at)
+        klar_os::write_all_at(self.file(path, at == 0)?, bytes, at)?;
+        self.check_written(path, at + bytes.len() as u64)
     }
 
     fn read_at(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
@@ -501,6 +514,7 @@ mod tests {
         let limit = MAX_MAPPED_BYTES + WINDOW_BYTES as usize;
         for n in 0..12 {
             let path = dir.path().join(n.to_string());
+            disk.write_at(&path, 0, b"").unwrap();
             // A hole takes no room on the disk.
             for at in [1 << 27, 0, WINDOW_BYTES - 1, 3 * WINDOW_ALIGNMENT + 5] {
                 disk.write_at(&path, at, b"xy").unwrap();

@@ -4,6 +4,9 @@ mod basics;
 mod cleaning;
 mod crash;
 mod damage;
+// Windows cannot move a directory with an open file, and may keep the name of a deleted one.
+#[cfg(unix)]
+mod deleted_files;
 mod failing;
 mod files;
 mod full;

@@ -1,0 +1,84 @@
+//! Real files that somebody deletes, moves or replaces while their log is open.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use klar_base::ids::Offset;
+
+use super::support::*;
+use crate::{Log, LogFault, LogNotice, RealDisk};
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+/// Changes the files of a log with one batch, and checks that it takes no more, whether or not its segment is still open.
+fn assert_writes_are_refused_after(change: impl Fn(&Path)) {
+    for is_segment_open in [true, false] {
+        let temp = tempfile::tempdir().unwrap();
+        let log_dir = temp.path().join("t-0");
+        let mut disk = RealDisk::new();
+        let (mut log, _) =
+            Log::open(&mut disk, &log_dir, Arc::new(small()), NOW, unclean(0)).unwrap();
+        log.append(&mut disk, NOW, produced(1, 4, 0, 0), EPOCH)
+            .unwrap();
+        log.sync_now(&mut disk).unwrap();
+        log.take_notices();
+        if !is_segment_open {
+            disk = RealDisk::new();
+        }
+
+        change(&log_dir);
+
+        // The second batch repeats the one that is gone.
+        for sequence in [1, 0] {
+            let refused = log.append(&mut disk, NOW, produced(1, 4, 0, sequence), EPOCH);
+            let refused = refused.unwrap_err().to_string();
+            assert!(refused.contains("were deleted or moved"), "{refused}");
+        }
+        assert_eq!(log.log_end(), Offset(1));
+        assert_eq!(log.fault(), Some(LogFault::Damaged));
+        assert!(!log_dir.join(SEGMENT).exists());
+        let notices = log.take_notices();
+        assert!(matches!(notices[..], [LogNotice::WriteFailed { .. }]));
+        log.close_clean(&mut disk).unwrap_err();
+    }
+}
+
+#[test]
+fn a_log_whose_directory_is_deleted_refuses_writes() {
+    assert_writes_are_refused_after(|log_dir| fs::remove_dir_all(log_dir).unwrap());
+}
+
+#[test]
+fn a_log_whose_directory_is_moved_refuses_writes() {
+    assert_writes_are_refused_after(|log_dir| {
+        fs::rename(log_dir, log_dir.with_file_name("trash")).unwrap();
+    });
+}
+
+#[test]
+fn a_log_whose_active_segment_is_deleted_refuses_writes() {
+    assert_writes_are_refused_after(|log_dir| fs::remove_file(log_dir.join(SEGMENT)).unwrap());
+}
+
+#[test]
+fn a_log_whose_open_segment_is_replaced_by_an_older_copy_leaves_the_copy_alone() {
+    let temp = tempfile::tempdir().unwrap();
+    let segment = temp.path().join(SEGMENT);
+    let mut disk = RealDisk::new();
+    let (mut log, _) =
+        Log::open(&mut disk, temp.path(), Arc::new(small()), NOW, unclean(0)).unwrap();
+    log.append(&mut disk, NOW, batch(1, b"a", 0), EPOCH)
+        .unwrap();
+    let older = fs::read(&segment).unwrap();
+    log.append(&mut disk, NOW, batch(1, b"b", 0), EPOCH)
+        .unwrap();
+
+    fs::remove_file(&segment).unwrap();
+    fs::write(&segment, &older).unwrap();
+
+    log.append(&mut disk, NOW, batch(1, b"c", 0), EPOCH)
+        .unwrap_err();
+    assert_eq!(log.fault(), Some(LogFault::Damaged));
+    assert_eq!(fs::read(&segment).unwrap(), older);
+}
