@@ -174,10 +174,24 @@ impl DirectoryTree {
             Ok(rest) => to.join(rest),
             Err(_) => path.to_owned(),
         };
-        let files = std::mem::take(&mut self.files);
-        self.files = files.into_iter().map(|(p, f)| (moved(&p), f)).collect();
-        let dirs = std::mem::take(&mut self.dirs);
-        self.dirs = dirs.into_iter().map(|path| moved(&path)).collect();
+
+        // Paths are ordered by their components, so a directory's contents follow it without a gap.
+        let files = self.files.range(from.to_owned()..).map(|(path, _)| path);
+        let files = files.take_while(|path| path.starts_with(from));
+        let files: Vec<PathBuf> = files.cloned().collect();
+        for path in files {
+            if let Some(file) = self.files.remove(&path) {
+                self.files.insert(moved(&path), file);
+            }
+        }
+
+        let dirs = self.dirs.range(from.to_owned()..);
+        let dirs = dirs.take_while(|path| path.starts_with(from));
+        let dirs: Vec<PathBuf> = dirs.cloned().collect();
+        for path in dirs {
+            self.dirs.remove(&path);
+            self.dirs.insert(moved(&path));
+        }
     }
 }
 
