@@ -38,6 +38,8 @@ pub(crate) fn after_input(broker: &mut Broker, now: Time) {
         run_pending_work(broker, now);
     }
     record_high_watermarks(broker, now);
+    let deletions = &mut broker.replicas.deletions;
+    deletions.remove_due_dirs(&mut broker.node, now);
     report_disk_change(broker, now);
     broker.quotas.throttle_responses(&mut broker.node, now);
     wake_on_activity(broker, now);

@@ -164,6 +164,7 @@ impl Broker {
         let wakeups = [
             self.parked.next_deadline(),
             self.replicas.flushes.next_sync_wakeup(),
+            self.replicas.deletions.next_removal_wakeup(),
             self.control.next_metadata_snapshot_at(),
             self.groups.groups_wakeup(),
             self.shares.next_share_wakeup(),
@@ -251,6 +252,7 @@ impl Broker {
                 Err(written.err().map_or(reason, |error| error.to_string()))
             }
         };
+        self.replicas.deletions.remove_all_dirs(&mut self.node);
         let cause = match marked {
             Ok(()) => format!(
                 "clean shutdown, {} closed",

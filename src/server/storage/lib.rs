@@ -77,7 +77,10 @@ pub use partition_metadata::read_topic_id;
 pub use ports::{SavedPorts, SavedRegistryPort};
 pub use producers::{MarkerAppend, ProducerStateEntry, ProducerStateTable};
 pub use read::{IndexEntries, LocatedBatch};
-pub use retention::{delete_dir, delete_replica, set_aside, set_damaged_aside};
+pub use retention::{
+    begin_replica_deletion, delete_dir, delete_replica, remove_renamed_dir, set_aside,
+    set_damaged_aside,
+};
 pub use roster::BrokerRoster;
 pub use scan::DamagedRange;
 pub use segment_age::MAX_TIMESTAMP_SCAN_BYTES;

@@ -294,19 +294,35 @@ impl SegmentDeletion<'_> {
 /// Deletes a log directory that no [`Log`] has open. It is first renamed to `name` plus a suffix, so that a crash
 /// leaves no partial log. Pass a short, unique name: the directory's own may be too long for a suffix.
 pub fn delete_dir(disk: &mut dyn Disk, dir: &Path, name: &str) -> Result<(), StorageError> {
-    let gone = &dir.with_file_name(format!("{name}{DELETED_SUFFIX}"));
-    match disk.remove_dir_all(gone) {
+    match rename_for_deletion(disk, dir, name)? {
+        Some(renamed) => remove_renamed_dir(disk, &renamed),
+        None => Ok(()),
+    }
+}
+
+/// Gives a directory the name under which a start removes it. Returns its new path; `None` if it is missing.
+fn rename_for_deletion(
+    disk: &mut dyn Disk,
+    dir: &Path,
+    name: &str,
+) -> Result<Option<PathBuf>, StorageError> {
+    let renamed = dir.with_file_name(format!("{name}{DELETED_SUFFIX}"));
+    remove_renamed_dir(disk, &renamed)?;
+    match disk.rename(dir, &renamed) {
+        Ok(()) => Ok(Some(renamed)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(StorageError::io("rename", dir)(error)),
+    }
+}
+
+/// Removes a directory that [`begin_replica_deletion`] has renamed. One that is missing is no error.
+pub fn remove_renamed_dir(disk: &mut dyn Disk, renamed: &Path) -> Result<(), StorageError> {
+    match disk.remove_dir_all(renamed) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(StorageError::io("remove", gone)(error));
+            Err(StorageError::io("remove", renamed)(error))
         }
-        _ => {}
+        _ => Ok(()),
     }
-    match disk.rename(dir, gone) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        renamed => renamed.map_err(StorageError::io("rename", dir))?,
-    }
-    disk.remove_dir_all(gone)
-        .map_err(StorageError::io("remove", gone))
 }
 
 /// Renames a stray directory out of the way and returns its new path; `None` if it is empty or missing.
@@ -355,6 +371,19 @@ pub fn set_damaged_aside(
 pub fn delete_replica(disk: &mut dyn Disk, dir: &Path, name: &str) -> Result<(), StorageError> {
     delete_dir(disk, dir, name)?;
     delete_dir(disk, &aside_path(dir, DAMAGED_SUFFIX), name)
+}
+
+/// As [`delete_replica`], but only renames the log's directory, which is much faster than removing it. Returns the path
+/// for [`remove_renamed_dir`]; `None` if there was no directory.
+pub fn begin_replica_deletion(
+    disk: &mut dyn Disk,
+    dir: &Path,
+    name: &str,
+) -> Result<Option<PathBuf>, StorageError> {
+    let renamed = rename_for_deletion(disk, dir, name)?;
+    let damaged = aside_path(dir, DAMAGED_SUFFIX);
+    delete_dir(disk, &damaged, &format!("{name}{DAMAGED_SUFFIX}"))?;
+    Ok(renamed)
 }
 
 /// The directory's path with a suffix, shortening the name if necessary.

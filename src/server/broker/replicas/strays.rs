@@ -2,9 +2,10 @@
 
 use klar_base::ids::PartitionIndex;
 use klar_model::EventKind;
-use klar_storage::{delete_replica, set_aside};
+use klar_storage::set_aside;
 
 use super::ReplicaManager;
+use super::deletions::PendingDeletions;
 use crate::config::BrokerOpenError;
 use crate::node::BrokerNode;
 
@@ -17,16 +18,22 @@ impl ReplicaManager {
             return;
         }
         self.strays_checked = true;
-        if let Err(error) = set_strays_aside(node, metadata_log) {
+        if let Err(error) = set_strays_aside(node, &mut self.deletions, metadata_log) {
             let path = node.config.data_dir.display().to_string();
             let cause = error.to_string();
             node.emit_event(EventKind::StorageFailed { path, cause });
         }
+        // A standalone broker gets here while it opens, before any input.
+        self.deletions.remove_slice(node);
     }
 }
 
 /// Deletes the directories of deleted topics, and renames others that the metadata does not know.
-fn set_strays_aside(node: &mut BrokerNode, metadata_log: &str) -> Result<(), BrokerOpenError> {
+fn set_strays_aside(
+    node: &mut BrokerNode,
+    deletions: &mut PendingDeletions,
+    metadata_log: &str,
+) -> Result<(), BrokerOpenError> {
     for (n, name) in (0..).zip(node.dir.log_names(&mut *node.disk)?) {
         let Some((topic, index)) = name.rsplit_once('-') else {
             continue;
@@ -41,20 +48,18 @@ fn set_strays_aside(node: &mut BrokerNode, metadata_log: &str) -> Result<(), Bro
             continue;
         }
         let dir = node.dir.log_dir(&name);
-        let cause = if node.image.removed_topics().any(|removed| removed == topic) {
-            let deleted = delete_replica(&mut *node.disk, &dir, &format!("stray-{n}"));
-            let error = deleted.err();
-            error.map(|error| format!("cannot remove the directory of a deleted topic: {error}"))
-        } else {
-            match set_aside(&mut *node.disk, &dir) {
-                Ok(aside) => aside.map(|aside| {
-                    let aside = aside.display();
-                    format!("no topic owns this directory; moved to {aside}")
-                }),
-                Err(error) => Some(format!(
-                    "no topic owns this directory, and it cannot be moved: {error}"
-                )),
-            }
+        if node.image.removed_topics().any(|removed| removed == topic) {
+            deletions.delete_dir(node, &dir, &format!("stray-{n}"));
+            continue;
+        }
+        let cause = match set_aside(&mut *node.disk, &dir) {
+            Ok(aside) => aside.map(|aside| {
+                let aside = aside.display();
+                format!("no topic owns this directory; moved to {aside}")
+            }),
+            Err(error) => Some(format!(
+                "no topic owns this directory, and it cannot be moved: {error}"
+            )),
         };
         // A directory that cannot be moved does not affect other partitions.
         let Some(cause) = cause else {

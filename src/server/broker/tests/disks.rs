@@ -381,3 +381,52 @@ fn a_sole_replica_whose_files_are_deleted_refuses_writes_and_says_why() {
         }
     }
 }
+
+/// How many directories are renamed for deletion and not removed yet.
+fn renamed_dir_count(rig: &mut TestBroker) -> usize {
+    let entries = rig.disk.list(Path::new("/d/broker-1")).unwrap();
+    let names = entries.iter().map(|entry| &entry.name);
+    names.filter(|name| name.ends_with(".deleted")).count()
+}
+
+/// A broker that has just deleted the topic `wide`, with a record in each of its 40 partitions.
+fn after_deleting_a_wide_topic() -> TestBroker {
+    let mut rig = TestBroker::new();
+    rig.create("other", 1, &[]);
+    rig.create("wide", 40, &[]);
+    for partition in 0..40 {
+        assert_eq!(rig.produce("wide", partition, &["old"]), (0, 0));
+    }
+    rig.delete("wide");
+    rig
+}
+
+#[test]
+fn the_directories_of_a_wide_topic_are_removed_in_slices_between_other_requests() {
+    let mut rig = after_deleting_a_wide_topic();
+    assert_eq!(renamed_dir_count(&mut rig), 32);
+
+    // The names are free at once, and no request waits for another slice.
+    rig.create("wide", 40, &[]);
+    assert_eq!(rig.produce("wide", 39, &["new"]), (0, 0));
+    assert_eq!(rig.produce("other", 0, &["a"]), (0, 0));
+    assert_eq!(renamed_dir_count(&mut rig), 32);
+
+    for left in [24, 16, 8, 0] {
+        rig.pass_ms(100);
+        assert_eq!(renamed_dir_count(&mut rig), left);
+    }
+    assert_eq!(rig.fetch("wide", 39, 0), (0, vec![(0, "new".to_owned())]));
+    assert_eq!(failures(&rig), Vec::<String>::new());
+}
+
+#[test]
+fn a_restart_finishes_the_removal_of_a_wide_topic() {
+    for clean in [true, false] {
+        let mut rig = after_deleting_a_wide_topic().restart(clean);
+        assert_eq!(renamed_dir_count(&mut rig), 0);
+        let is_of_topic = |path: &PathBuf| path.to_string_lossy().contains("wide");
+        assert!(!rig.disk.paths().iter().any(is_of_topic));
+        assert_eq!(failures(&rig), Vec::<String>::new());
+    }
+}
