@@ -1,12 +1,10 @@
 //! Starts the syncs that are due, and passes the result of each to the logs, snapshots and requests that wait for it.
 
-use klar_base::ids::{ConnectionId, Time};
+use klar_base::ids::Time;
 
-use crate::api::produce_acks::complete_produce_after_sync;
 use crate::control_steps::apply::on_metadata_synced;
 use crate::control_steps::quorum_log::report_metadata_log_events;
 use crate::control_steps::snapshots::on_snapshot_synced;
-use crate::parked::ParkedRequest;
 use crate::replicas::flush::install_checkpoint;
 use crate::replicas::partition::METADATA_LOG;
 use crate::state::Broker;
@@ -41,20 +39,4 @@ pub(crate) fn finish_sync(broker: &mut Broker, now: Time, token: u64, result: &R
         }
     }
     broker.replicas.flushes.schedule_next_sync(now);
-    for connection in done.waiting {
-        respond_after_sync(broker, connection, result.is_ok() && !done.has_failed_log);
-    }
-}
-
-fn respond_after_sync(broker: &mut Broker, connection: ConnectionId, synced: bool) {
-    match broker.parked.unpark(connection) {
-        Some(ParkedRequest::Produce(wait)) => {
-            complete_produce_after_sync(broker, connection, *wait, synced)
-        }
-        Some(other) => {
-            // A connection id is never reused, so no other kind of request can be parked under it.
-            unreachable!("only a produce can wait for a sync: {other:?}");
-        }
-        None => {}
-    }
 }

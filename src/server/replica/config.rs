@@ -11,7 +11,7 @@ pub struct LeaderConfig {
     pub lag_time_max_ms: i64,
     /// `min.insync.replicas`; counts as the number of replicas where there are fewer.
     pub min_insync: usize,
-    /// The leader's own copy counts only once it is synced (durability `batch`).
+    /// The leader's own copy counts only once it is synced (durability `batch`, or `flush.messages=1`).
     pub waits_for_sync: bool,
 }
 

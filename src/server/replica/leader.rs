@@ -170,6 +170,11 @@ impl PartitionLeader {
         }
     }
 
+    /// Changes [`LeaderConfig::waits_for_sync`], from the next [`PartitionLeader::on_append`] on.
+    pub fn set_waits_for_sync(&mut self, waits_for_sync: bool) {
+        self.config.waits_for_sync = waits_for_sync;
+    }
+
     /// The log grew to `log_end`.
     pub fn on_append(&mut self, now: Time, log_end: Offset) -> bool {
         self.log_end = self.log_end.max(log_end);

@@ -73,14 +73,6 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "klar compresses with lz4 at one level.",
     ),
     (
-        "log.flush.interval.",
-        "klar syncs according to --durability.",
-    ),
-    (
-        "log.flush.scheduler.",
-        "klar syncs according to --durability.",
-    ),
-    (
         "log.preallocate",
         "klar allocates space ahead only for large segments on ext4.",
     ),

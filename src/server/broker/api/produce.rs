@@ -3,7 +3,7 @@
 //! A batch is validated and appended as the bytes that arrived. Only its base offset and leader epoch are overwritten,
 //! and its maximum timestamp if the producer's is wrong. acks=0 gets no response, and an error closes its connection.
 //! acks=all gets its response once all in-sync replicas have the records, or after `timeout_ms`. With durability
-//! `batch` the response waits for the sync. If a partition appears twice in a request, the last entry counts. Topics
+//! `batch` or `flush.messages` the response waits for the sync. If a partition appears twice in a request, the last entry counts. Topics
 //! are named by id from version 13 on (KIP-516) and are never created here. A topic with a `compression.type`
 //! recompresses batches of another codec. Transactional batches first go through `produce_transactional`.
 //!
@@ -19,7 +19,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
-use klar_base::plants::{PlantedBug, is_planted};
 use klar_protocol::messages::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceData, TopicProduceResponse,
@@ -43,7 +42,6 @@ use super::produce_transactional::{
 use crate::connections::ConnectionTable;
 use crate::delivery_tracking::{WriteOutcome, record_produced, record_write};
 use crate::node::BrokerNode;
-use crate::parked::ParkedRequest;
 use crate::parked::produce::{DelayedProduce, PendingAck, ReceivedProduce};
 use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
@@ -67,8 +65,8 @@ struct AppendedBatch {
     log_start_offset: i64,
     leader_epoch: LeaderEpoch,
     end_offset: Offset,
-    /// Whether its bytes are not synced yet.
-    unsynced: bool,
+    /// Whether its acknowledgement must wait for a sync.
+    needs_sync: bool,
     is_duplicate: bool,
 }
 
@@ -212,7 +210,6 @@ pub(super) fn execute_produce(
     let (request, frame_bytes) = (received.request, received.frame_bytes);
     let acks = request.acks;
     let mut response = ProduceResponse::default();
-    let mut unsynced = false;
     let mut pending = Vec::new();
     let mut budget = ValidationBudget::default();
     for topic in request.topic_data {
@@ -225,15 +222,17 @@ pub(super) fn execute_produce(
                 let options = (acks, verified);
                 append_produced_batch(broker, context, (id, index), records, options, &mut budget)
             });
-            if let (Ok(stored), Ok(id), ACKS_ALL) = (&result, id, acks) {
+            if let (Ok(stored), Ok(id)) = (&result, id)
+                && (acks == ACKS_ALL || (acks == 1 && stored.needs_sync))
+            {
                 pending.push(PendingAck {
                     key: (id, index),
                     leader_epoch: stored.leader_epoch,
                     end_offset: stored.end_offset,
+                    needs_sync: stored.needs_sync,
                     position: (response.responses.len(), partition_responses.len()),
                 });
             }
-            unsynced |= result.as_ref().is_ok_and(|stored| stored.unsynced);
             partition_responses.push(match result {
                 Ok(stored) => stored.into_response(index),
                 Err(rejection) => rejection.into_response(context, index),
@@ -251,21 +250,12 @@ pub(super) fn execute_produce(
         wait.watched = pending.iter().map(|entry| entry.key).collect();
         wait.pending = pending;
         wait.is_transactional = request.transactional_id.is_some();
-        let timeout_ms = i64::from(request.timeout_ms.max(0));
-        wait.deadline = Some(context.now.plus_ms(timeout_ms));
+        // As in Kafka, the timeout limits only the wait for replicas.
+        if acks == ACKS_ALL {
+            let timeout_ms = i64::from(request.timeout_ms.max(0));
+            wait.deadline = Some(context.now.plus_ms(timeout_ms));
+        }
         return complete_or_delay_produce(broker, wait);
-    }
-    let waits =
-        broker.replicas.flushes.acks_wait_for_sync() && !is_planted(PlantedBug::AcksUnsynced);
-    if unsynced && acks != 0 && waits {
-        let wait = DelayedProduce::new(context, acks, response);
-        let waiting = ParkedRequest::Produce(Box::new(wait));
-        broker.parked.park(context.connection, None, waiting);
-        broker
-            .replicas
-            .flushes
-            .wait_for_next_sync(context.connection);
-        return Ok(Disposition::Parked);
     }
     finish_produce(broker, context, acks, &response)
 }
@@ -424,10 +414,9 @@ fn append_as_leader(
             return Err(ProduceError::with_message(code, error.to_string()));
         }
     };
-    let unsynced = appended.last >= synced;
-    if appended.duplicate && unsynced {
+    if appended.duplicate && appended.last >= synced {
         // This retry's original may have lost its response while its sync is still in progress.
-        broker.replicas.flushes.mark_dirty(context.now, key);
+        broker.replicas.schedule_sync(context.now, key);
     } else if !appended.duplicate {
         if acks != ACKS_ALL {
             partition.note_weak_acks(appended.base..appended.last + 1);
@@ -451,7 +440,7 @@ fn append_as_leader(
         log_start_offset: log_start,
         leader_epoch,
         end_offset: appended.last + 1,
-        unsynced,
+        needs_sync: broker.replicas.must_sync_before_ack(key, appended.last + 1),
         is_duplicate: appended.duplicate,
     })
 }

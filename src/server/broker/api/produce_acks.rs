@@ -1,11 +1,11 @@
 //! Produce requests that wait: with acks=all for the in-sync replicas, and otherwise for a sync.
 //!
-//! Each partition that a request waits for wakes it when the high watermark moves or the leader changes. Appended
+//! Each partition that a request waits for wakes it when the high watermark moves, a sync ends or the leader changes. Appended
 //! records stay in the log whatever the response: NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER,
 //! KAFKA_STORAGE_ERROR and REQUEST_TIMED_OUT all mean that this broker does not know the outcome.
 //!
-//! While such a request waits, the next ones of its connection are appended, too, so that followers fetch them together.
-//! Each gets its response after the one before it.
+//! While such a request waits, the next ones of its connection are appended, too, so that followers fetch them together
+//! and one sync covers them all. Each gets its response after the one before it.
 //!
 //! Differs from Apache Kafka: it handles one request of a connection at a time. With durability `batch` a replica counts
 //! only with what it has synced.
@@ -16,9 +16,9 @@ use klar_base::plants::{PlantedBug, is_planted};
 use klar_protocol::request::decode_header;
 use klar_protocol::{ApiKey, ErrorCode, WireReader};
 
-use super::produce::{ACKS_ALL, FIRST_VERSION_WITH_TOPIC_IDS, finish_produce};
+use super::produce::{ACKS_ALL, finish_produce};
 use crate::parked::ParkedRequest;
-use crate::parked::produce::{DelayedProduce, PipelinedProduce};
+use crate::parked::produce::{DelayedProduce, PendingAck, PipelinedProduce};
 use crate::replicas::ReplicaManager;
 use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult};
@@ -27,6 +27,9 @@ use crate::state::Broker;
 
 /// How many produce requests of one connection may wait for replicas. An idempotent producer sends no more.
 const MAX_PIPELINED_PRODUCES: usize = 5;
+/// The same limit with durability `batch`. A request waits for up to two syncs, and a producer without idempotence sends
+/// many meanwhile. Their records are in the log, so each keeps only its response in memory.
+const MAX_PIPELINED_SYNCED_PRODUCES: usize = 32;
 /// Earlier versions have no transactional id, and their records are in a format that Kafka no longer accepts.
 const FIRST_PIPELINED_VERSION: i16 = 3;
 
@@ -37,8 +40,13 @@ impl Broker {
         let waiting = self.parked.delayed_produce(id);
         let pipeline = self.parked.pipeline(id);
         let last = pipeline.and_then(|pipeline| pipeline.back());
+        let limit = if self.replicas.flushes.acks_wait_for_sync() {
+            MAX_PIPELINED_SYNCED_PRODUCES
+        } else {
+            MAX_PIPELINED_PRODUCES
+        };
         waiting.is_some_and(|wait| !wait.pending.is_empty() && !wait.is_transactional)
-            && 1 + pipeline.map_or(0, |pipeline| pipeline.len()) < MAX_PIPELINED_PRODUCES
+            && 1 + pipeline.map_or(0, |pipeline| pipeline.len()) < limit
             && !matches!(last, Some(PipelinedProduce::Completed(..)))
             && !self.node.image.clients().has_quotas()
     }
@@ -46,29 +54,30 @@ impl Broker {
     /// Whether [`Broker::on_frame`] accepts this frame although its connection has yet to get a response.
     pub fn can_pipeline(&self, now: Time, id: ConnectionId, frame: &Bytes) -> bool {
         let connection = self.connections.get(id);
+        let waiting = self.parked.delayed_produce(id);
         self.may_read_ahead(id)
             && connection.is_some_and(|open| {
                 open.check_login(self.node.wall_time(now), ApiKey::Produce)
                     .is_ok()
             })
             && self.quotas.muted_until(now, id).is_none()
-            && is_plain_acks_all_produce(frame)
+            && waiting.is_some_and(|wait| is_plain_produce(frame, wait.acks))
     }
 }
 
-/// Whether a frame is a produce request with acks=all outside a transaction, which can wait for nothing but replicas.
-fn is_plain_acks_all_produce(frame: &Bytes) -> bool {
+/// Whether a frame is a produce request with these `acks` outside a transaction, which can wait only for replicas and syncs.
+fn is_plain_produce(frame: &Bytes, acks: i16) -> bool {
     let mut reader = WireReader::new(frame.clone());
     decode_header(&mut reader).is_ok_and(|header| {
         header.api_key == ApiKey::Produce
             && header.is_version_supported()
             && header.api_version >= FIRST_PIPELINED_VERSION
             && matches!(reader.nullable_string(true), Ok(None))
-            && matches!(reader.i16(), Ok(ACKS_ALL))
+            && reader.i16().is_ok_and(|requested| requested == acks)
     })
 }
 
-/// Responds to a produce request if its records are replicated, and parks it otherwise.
+/// Responds to a produce request if its records are replicated and synced as needed, and parks it otherwise.
 pub(super) fn complete_or_delay_produce(
     broker: &mut Broker,
     mut wait: DelayedProduce,
@@ -97,12 +106,29 @@ pub(super) fn complete_or_delay_produce(
 /// Removes the pending acks whose outcome is known by now.
 fn resolve_pending_acks(replicas: &ReplicaManager, wait: &mut DelayedProduce) {
     for ack in std::mem::take(&mut wait.pending) {
-        match replicas.replication_status(ack.key, ack.leader_epoch, ack.end_offset) {
+        match ack_outcome(replicas, wait.acks, &ack) {
             Some(Ok(())) => {}
             Some(Err(error)) => wait.fail(ack.position, error),
             None => wait.pending.push(ack),
         }
     }
+}
+
+/// The result for one partition, or `None` while it is not known.
+fn ack_outcome(
+    replicas: &ReplicaManager,
+    acks: i16,
+    ack: &PendingAck,
+) -> Option<Result<(), ErrorCode>> {
+    let replicated = if acks == ACKS_ALL {
+        replicas.replication_status(ack.key, ack.leader_epoch, ack.end_offset)?
+    } else {
+        Ok(())
+    };
+    if replicated.is_ok() && ack.needs_sync {
+        return replicas.sync_status(ack.key, ack.leader_epoch, ack.end_offset);
+    }
+    Some(replicated)
 }
 
 /// Completes a delayed produce request if all its acks are resolved.
@@ -158,43 +184,4 @@ fn respond_in_order(broker: &mut Broker, wait: &DelayedProduce) {
         };
         finish_request(broker, &context, result);
     }
-}
-
-/// Responds to a produce request whose sync has finished. If the sync failed, it is unknown whether the records
-/// survive.
-pub(crate) fn complete_produce_after_sync(
-    broker: &mut Broker,
-    connection: ConnectionId,
-    mut wait: DelayedProduce,
-    synced: bool,
-) {
-    debug_assert_eq!(connection, wait.context.connection);
-    for topic in &mut wait.response.responses {
-        let id = if wait.context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
-            Some(topic.topic_id)
-        } else {
-            broker
-                .node
-                .image
-                .topic_by_name(&topic.name)
-                .map(|image| image.id)
-        };
-        for partition in &mut topic.partition_responses {
-            // A sync of this log may have failed between the append and the sync that was waited for.
-            let log = id.and_then(|id| {
-                broker
-                    .replicas
-                    .partition((id, partition.index))?
-                    .log
-                    .as_ref()
-            });
-            let lost = !synced || log.is_some_and(|log| log.sync_failed());
-            if lost && partition.error_code == 0 {
-                partition.error_code = wait.context.error_code(ErrorCode::KafkaStorageError);
-                partition.base_offset = -1;
-            }
-        }
-    }
-    let result = finish_produce(broker, &wait.context, wait.acks, &wait.response);
-    finish_request(broker, &wait.context, result);
 }

@@ -2,7 +2,7 @@
 //! Kafka's purgatory.
 //!
 //! A connection has at most one parked request, so the number of connections limits them. Only behind a produce request
-//! that waits for replicas may a few more of its kind be queued. This module does not look into the requests.
+//! may more of its kind be queued. This module does not look into the requests.
 
 pub(crate) mod deletion;
 pub(crate) mod fetch;

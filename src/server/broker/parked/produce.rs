@@ -15,7 +15,7 @@ pub(crate) struct DelayedProduce {
     pub acks: i16,
     pub is_transactional: bool,
     pub response: ProduceResponse,
-    /// The appends that are not replicated yet.
+    /// The appends that are not replicated or synced yet.
     pub pending: Vec<PendingAck>,
     /// When the request stops waiting for replicas.
     pub deadline: Option<Time>,
@@ -48,7 +48,7 @@ impl DelayedProduce {
     }
 }
 
-/// A produce request that was handled while an earlier one of its connection waited for replicas.
+/// A produce request that was handled while an earlier one of its connection waited.
 #[derive(Debug)]
 pub(crate) enum PipelinedProduce {
     /// It has appended records. It begins to watch their partitions when its turn comes.
@@ -57,12 +57,14 @@ pub(crate) enum PipelinedProduce {
     Completed(Box<RequestContext>, HandlerResult),
 }
 
-/// An append that all in-sync replicas must have before it is acknowledged.
+/// An append that is not acknowledged yet. With acks=all, all in-sync replicas must have it first.
 #[derive(Debug)]
 pub(crate) struct PendingAck {
     pub key: PartitionKey,
     pub leader_epoch: LeaderEpoch,
     pub end_offset: Offset,
+    /// Whether this broker must have synced it first.
+    pub needs_sync: bool,
     /// The indexes of its topic and partition in the response.
     pub position: (usize, usize),
 }

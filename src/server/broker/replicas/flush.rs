@@ -1,8 +1,11 @@
-//! Decides when writes are synced, and which requests wait for the sync.
+//! Decides when writes are synced, and which acknowledgements wait for the sync.
 //!
 //! Durability `os`: once a second, on a roll and at a clean stop; nothing waits. `batch`: as soon as no other sync is
 //! in progress, and produce responses and the high watermark wait (group commit). `memory`: never. A failed sync is
 //! final for the logs it covered: they accept no more writes until they are opened again.
+//!
+//! With `os`, a topic can ask for more. A log with `flush.messages` unsynced records is synced at once, and the write
+//! that reaches this number waits, as in Kafka. With 1, the topic behaves as with `batch`. `flush.ms` shortens the second.
 //!
 //! The metadata log is synced in parallel with the others. Only a standalone broker accepts records for a partition
 //! whose metadata is not synced yet. That partition's sync waits for the metadata's ([`UnsyncedMetadata`]), because
@@ -10,9 +13,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{ConnectionId, Offset, Time};
+use klar_base::ids::{Offset, Time};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::{Durability, EventKind};
-use klar_state::metadata::MetadataRecord;
+use klar_state::metadata::{MetadataRecord, TopicSettings};
 use klar_storage::{Log, SyncTicket};
 
 use super::ReplicaManager;
@@ -25,15 +29,15 @@ use crate::partition_key::PartitionKey;
 /// Milliseconds between two syncs with durability `os`.
 const SYNC_INTERVAL_MS: i64 = 1_000;
 
-/// Tracks the unsynced logs, the syncs in progress, and the requests that wait for them.
+/// Tracks the unsynced logs and the syncs in progress.
 #[derive(Debug)]
 pub(crate) struct FlushScheduler {
     durability: Durability,
     dirty: BTreeSet<PartitionKey>,
     /// Durability `os`: when the dirty logs are synced.
     due: Option<Time>,
-    /// Connections whose responses wait for the next sync.
-    waiting: Vec<ConnectionId>,
+    /// Durability `os`: the dirty logs that have reached `flush.messages`.
+    urgent: BTreeSet<PartitionKey>,
     in_progress: BTreeMap<u64, SyncInProgress>,
     pub unsynced_metadata: UnsyncedMetadata,
     /// The token of the sync of a checkpoint, which belongs to no log.
@@ -46,9 +50,8 @@ pub(crate) struct FlushScheduler {
 #[derive(Debug)]
 pub(crate) struct SyncInProgress {
     pub tickets: Vec<(PartitionKey, SyncTicket)>,
-    pub waiting: Vec<ConnectionId>,
-    /// Whether a log that a request waits for accepts no more syncs, so that its durability will never be known.
-    pub has_failed_log: bool,
+    /// Whether it syncs partitions because acknowledgements wait, and not because it is time.
+    is_for_acks: bool,
 }
 
 /// Partitions whose metadata is applied but not synced yet, with the offset of that metadata.
@@ -92,7 +95,7 @@ impl FlushScheduler {
             durability,
             dirty: BTreeSet::new(),
             due: None,
-            waiting: Vec::new(),
+            urgent: BTreeSet::new(),
             in_progress: BTreeMap::new(),
             unsynced_metadata: UnsyncedMetadata::default(),
             checkpoint: None,
@@ -107,9 +110,18 @@ impl FlushScheduler {
         self.last_token
     }
 
-    /// Whether responses wait for syncs.
+    /// Whether all responses wait for syncs, whatever their topics' settings say.
     pub fn acks_wait_for_sync(&self) -> bool {
         self.durability == Durability::Batch
+    }
+
+    /// How many unsynced records of a partition make its acknowledgements wait for a sync.
+    fn unsynced_limit(&self, settings: &TopicSettings) -> i64 {
+        match self.durability {
+            Durability::Batch => 1,
+            Durability::Os => settings.flush_messages,
+            Durability::Memory => i64::MAX,
+        }
     }
 
     /// Notes that a log has bytes that are not synced.
@@ -140,14 +152,22 @@ impl FlushScheduler {
 
     /// Syncs the dirty logs at once instead of at the end of the second.
     pub fn sync_early(&mut self, now: Time) {
-        if self.durability == Durability::Os && self.due.is_some() {
-            self.due = Some(now);
+        self.sync_within(now, 0);
+    }
+
+    /// Brings the next sync with durability `os` forward, if it is more than `delay_ms` away.
+    fn sync_within(&mut self, now: Time, delay_ms: i64) {
+        if delay_ms < SYNC_INTERVAL_MS {
+            self.due = self.due.map(|due| due.min(now.plus_ms(delay_ms)));
         }
     }
 
-    /// Makes a parked connection's response wait for the next sync.
-    pub fn wait_for_next_sync(&mut self, connection: ConnectionId) {
-        self.waiting.push(connection);
+    /// Syncs one log as soon as possible. With durability `batch`, every dirty log is anyway.
+    pub fn sync_at_once(&mut self, now: Time, key: PartitionKey) {
+        if self.durability == Durability::Os {
+            self.mark_dirty(now, key);
+            self.urgent.insert(key);
+        }
     }
 
     /// Returns the token for the sync of a checkpoint, which is moved into place afterwards. No request waits for it.
@@ -160,27 +180,43 @@ impl FlushScheduler {
     /// Call it when a partition's log is replaced: the syncs in progress say nothing about the new one.
     pub fn discard_partition_syncs(&mut self, key: PartitionKey) {
         self.dirty.remove(&key);
+        self.urgent.remove(&key);
         for sync in self.in_progress.values_mut() {
-            let before = sync.tickets.len();
             sync.tickets.retain(|(ticket_key, _)| *ticket_key != key);
-            sync.has_failed_log |= sync.tickets.len() < before;
         }
     }
 
     /// Drops the scheduled syncs, because a clean stop syncs everything itself.
     pub fn cancel_scheduled_syncs(&mut self) {
         self.dirty.clear();
+        self.urgent.clear();
         self.due = None;
+    }
+
+    fn is_interval_over(&self, now: Time) -> bool {
+        self.due.is_some_and(|due| due <= now)
     }
 
     fn is_sync_due(&self, now: Time) -> bool {
         let due = match self.durability {
             Durability::Memory => false,
-            Durability::Os => self.due.is_some_and(|due| due <= now),
-            // A duplicate batch waits, too, although there may be nothing left to sync.
-            Durability::Batch => !self.dirty.is_empty() || !self.waiting.is_empty(),
+            Durability::Os => self.is_interval_over(now) || !self.urgent.is_empty(),
+            Durability::Batch => !self.dirty.is_empty(),
         };
         due && self.may_begin_sync()
+    }
+
+    /// Removes and returns the logs of the sync that is due.
+    fn take_due_logs(&mut self, now: Time) -> BTreeSet<PartitionKey> {
+        let urgent = std::mem::take(&mut self.urgent);
+        if self.acks_wait_for_sync() || self.is_interval_over(now) {
+            self.due = None;
+            return std::mem::take(&mut self.dirty);
+        }
+
+        // The other logs may have much more to write, which would delay the acknowledgements.
+        self.dirty.retain(|key| !urgent.contains(key));
+        urgent
     }
 
     /// Schedules the next sync for the logs that became dirty during the last one.
@@ -203,8 +239,7 @@ impl FlushScheduler {
         let files = ticket.files.clone();
         let sync = SyncInProgress {
             tickets: vec![(METADATA_LOG, ticket)],
-            waiting: Vec::new(),
-            has_failed_log: false,
+            is_for_acks: false,
         };
         self.in_progress.insert(token, sync);
         node.effects.push(BrokerEffect::Flush { token, files });
@@ -212,6 +247,11 @@ impl FlushScheduler {
 
     pub fn is_syncing(&self) -> bool {
         !self.in_progress.is_empty()
+    }
+
+    pub fn is_sync_for_acks(&self, token: u64) -> bool {
+        let sync = self.in_progress.get(&token);
+        sync.is_some_and(|sync| sync.is_for_acks)
     }
 
     /// Forgets the checkpoint's sync if it has this token, and returns whether it did.
@@ -234,26 +274,56 @@ impl SyncInProgress {
 }
 
 impl ReplicaManager {
+    /// Whether this replica must sync before it confirms the records below `end`, to a producer or to its leader.
+    pub(crate) fn must_sync_before_ack(&self, key: PartitionKey, end: Offset) -> bool {
+        let log = self
+            .partition(key)
+            .and_then(|partition| partition.log.as_ref());
+        let unsynced = log.map_or(0, |log| end.0 - log.recovery_point().0);
+        unsynced >= self.unsynced_limit(key) && !is_planted(PlantedBug::AcksUnsynced)
+    }
+
+    /// How many unsynced records of this partition make its acknowledgements wait for a sync.
+    pub(super) fn unsynced_limit(&self, key: PartitionKey) -> i64 {
+        let topic = self.topics.get(&key.0);
+        topic.map_or(i64::MAX, |topic| {
+            self.flushes.unsynced_limit(&topic.settings)
+        })
+    }
+
+    /// Call it after an append. Schedules the log's sync as the durability and the topic's settings ask.
+    pub(crate) fn schedule_sync(&mut self, now: Time, key: PartitionKey) {
+        self.flushes.mark_dirty(now, key);
+        let Some(topic) = self.topics.get(&key.0) else {
+            return;
+        };
+        self.flushes.sync_within(now, topic.settings.flush_ms);
+
+        let log = topic
+            .partition(key.1)
+            .and_then(|partition| partition.log.as_ref());
+        let unsynced = log.map_or(0, |log| log.log_end().0 - log.recovery_point().0);
+        if unsynced >= topic.settings.flush_messages {
+            self.flushes.sync_at_once(now, key);
+        }
+    }
+
     /// Begins a sync if one is due. Returns its token if there is nothing to sync, in which case it is already
     /// finished.
     pub(crate) fn begin_log_sync(&mut self, node: &mut BrokerNode, now: Time) -> Option<u64> {
         if !self.flushes.is_sync_due(now) {
             return None;
         }
-        self.flushes.due = None;
-        let dirty = std::mem::take(&mut self.flushes.dirty);
-        let mut tickets = Vec::with_capacity(dirty.len());
-        let mut has_failed_log = false;
-        for key in dirty {
-            let Some(log) = self.partition_log_mut(key) else {
-                continue;
-            };
-            has_failed_log |= log.sync_failed();
-            if let Some(ticket) = log.begin_sync() {
-                tickets.push((key, ticket));
+        let is_for_acks = !self.flushes.is_interval_over(now);
+        let due = self.flushes.take_due_logs(now);
+        let mut tickets = Vec::with_capacity(due.len());
+        for key in due {
+            match self.partition_log_mut(key).and_then(Log::begin_sync) {
+                Some(ticket) => tickets.push((key, ticket)),
+                // The log is synced already, or never will be.
+                None => self.wake_ack_waiters(key),
             }
         }
-        let waiting = std::mem::take(&mut self.flushes.waiting);
         let token = self.flushes.next_flush_token();
         let files: BTreeSet<_> = tickets
             .iter()
@@ -262,8 +332,7 @@ impl ReplicaManager {
         let files: Vec<_> = files.into_iter().collect();
         let sync = SyncInProgress {
             tickets,
-            waiting,
-            has_failed_log,
+            is_for_acks,
         };
         self.flushes.in_progress.insert(token, sync);
         if files.is_empty() {
@@ -290,19 +359,14 @@ impl ReplicaManager {
             Err(_) => self.on_log_unwritable(node, now, key),
         }
         self.update_role_after_sync(now, key, ticket, result.is_ok());
+        self.wake_ack_waiters(key);
     }
 
     /// Handles a log that accepts no more writes. The requests that wait for its sync get an error.
     fn on_log_unwritable(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
         self.report_log_events(node, now, key);
         self.mark_lost_if_damaged(now, key);
-        if let Some(partition) = find_partition_mut(&mut self.topics, key)
-            && matches!(partition.role, PartitionRole::Leader(_))
-        {
-            self.pending_wakeups
-                .ack_waiters
-                .extend(&partition.ack_waiters);
-        }
+        self.wake_ack_waiters(key);
     }
 
     /// Call it when the metadata log can no longer be synced. Partitions created by its unsynced part may vanish in a

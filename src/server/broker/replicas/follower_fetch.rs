@@ -139,7 +139,7 @@ impl ReplicaManager {
         let before = std::mem::replace(&mut partition.high_watermark, high_watermark);
         log.on_replicated(high_watermark);
         if changed {
-            self.flushes.mark_dirty(now, key);
+            self.schedule_sync(now, key);
             self.report_log_events(node, now, key);
         }
         if high_watermark > before {

@@ -348,6 +348,8 @@ impl ReplicaManager {
         records: u64,
         bytes: usize,
     ) {
+        // `flush.messages` can change while this broker leads.
+        let waits_for_sync = self.unsynced_limit(key) == 1 && !is_planted(PlantedBug::AcksUnsynced);
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
@@ -361,6 +363,7 @@ impl ReplicaManager {
                 appends.end = log_end;
             }
             leader.on_idle_fetches(|id| self.busy.last_fetches.get(&id).copied());
+            leader.set_waits_for_sync(waits_for_sync);
             let moved = leader.on_append(now, log_end);
             let followed = leader.followers().next().is_some();
             let for_followers = true;
@@ -380,7 +383,7 @@ impl ReplicaManager {
             }
         }
         self.snapshot_changes.mark_topic_changed(key.0);
-        self.flushes.mark_dirty(now, key);
+        self.schedule_sync(now, key);
         self.report_log_events(node, now, key);
     }
 
@@ -396,10 +399,10 @@ impl ReplicaManager {
 
     fn update_partition_role(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
         let is_intact = self.advance_replica_recovery(node, now, key);
+        let unsynced_limit = self.unsynced_limit(key);
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
-        let syncs_first = node.config.durability == Durability::Batch;
         let mut moved = false;
         match (&mut partition.role, &partition.log) {
             (PartitionRole::Leader(leader), _) => {
@@ -421,7 +424,11 @@ impl ReplicaManager {
                     .or_insert_with(|| ReplicaFetcher::new(id));
                 let name = (key.0, PartitionIndex(key.1));
                 // With group commit, a fetch offset is this replica's promise that everything below is synced.
-                let is_synced_enough = !syncs_first || log.recovery_point() >= log.log_end();
+                let is_synced_enough = log.log_end().0 - log.recovery_point().0 < unsynced_limit;
+                if !is_synced_enough {
+                    // The records may be from before a crash, or from before `flush.messages` was set.
+                    self.flushes.sync_at_once(now, key);
+                }
                 let position = follower.fetch_position(now, ReplicaLogView::from(log));
                 let position = if is_intact { position } else { None };
                 match position {

@@ -1,4 +1,4 @@
-//! Requests that wait at a partition: fetches for records, and writes for the in-sync replicas.
+//! Requests that wait at a partition: fetches for records, and writes for the in-sync replicas or a sync.
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset};
 use klar_protocol::ErrorCode;
@@ -58,6 +58,36 @@ impl ReplicaManager {
             }
             AckStatus::Waiting => None,
             AckStatus::NotEnoughReplicas => Some(Err(ErrorCode::NotEnoughReplicasAfterAppend)),
+        }
+    }
+
+    /// Like [`ReplicaManager::replication_status`], for the sync of this broker's own log.
+    pub(crate) fn sync_status(
+        &self,
+        key: PartitionKey,
+        leader_epoch: LeaderEpoch,
+        next: Offset,
+    ) -> Option<Result<(), ErrorCode>> {
+        // In another epoch, these offsets may hold other records.
+        let led = self.partition(key).filter(|partition| {
+            matches!(&partition.role, PartitionRole::Leader(leader) if leader.leader_epoch() == leader_epoch)
+        });
+        let Some(log) = led.and_then(|partition| partition.log.as_ref()) else {
+            return Some(Err(ErrorCode::NotLeaderOrFollower));
+        };
+
+        if has_failed_sync_below(log, next) {
+            return Some(Err(ErrorCode::KafkaStorageError));
+        }
+        (log.recovery_point() >= next).then_some(Ok(()))
+    }
+
+    /// Lets the writes that wait at a partition check their outcome before the current input is finished.
+    pub(super) fn wake_ack_waiters(&mut self, key: PartitionKey) {
+        if let Some(partition) = find_partition_mut(&mut self.topics, key) {
+            self.pending_wakeups
+                .ack_waiters
+                .extend(&partition.ack_waiters);
         }
     }
 }

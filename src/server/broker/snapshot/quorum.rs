@@ -130,7 +130,7 @@ pub(crate) fn wait_reason(waiting: &ParkedRequest) -> WaitReason {
         ParkedRequest::Share(wait) if wait.fetch.is_some() => WaitReason::Records,
         ParkedRequest::Share(wait) if wait.rejection.is_some() => WaitReason::Answer,
         ParkedRequest::Share(_) => WaitReason::Durability,
-        ParkedRequest::Produce(wait) if wait.watched.is_empty() => WaitReason::Durability,
+        ParkedRequest::Produce(wait) if wait.acks == 1 => WaitReason::Durability,
         ParkedRequest::Produce(_)
         | ParkedRequest::DeleteRecords(_)
         | ParkedRequest::TxnMarkers(_) => WaitReason::Replicas,

@@ -357,3 +357,109 @@ fn an_unknown_directory_is_set_aside_and_reported() {
     rig.create("u", 1, &[]);
     assert_eq!(rig.fetch("u", 0, 0), (0, vec![]));
 }
+
+/// Sends one record with acks=1, and a timeout that must not matter.
+fn send_to_leader(rig: &mut TestBroker, connection: klar_base::ids::ConnectionId, topic: &str) {
+    let mut request = produce_request(topic, 0, Some(batch(rig.now, &["a"])), 1);
+    request.timeout_ms = 0;
+    rig.send(connection, ApiKey::Produce, 9, |w| {
+        request.encode(w, 9).unwrap()
+    });
+}
+
+/// A broker with the topics `t` and `u`, which has just made a periodic sync. The test completes further syncs.
+fn with_manual_syncs(
+    durability: Durability,
+    settings: &[(&str, &str)],
+    configs_of_t: &[(&str, &str)],
+) -> TestBroker {
+    let mut rig = TestBroker::with(durability, settings);
+    rig.create("t", 1, configs_of_t);
+    rig.create("u", 1, &[]);
+    rig.pass_ms(2_000 - rig.now.as_ms().rem_euclid(1_000));
+    rig.auto_flush = false;
+    rig
+}
+
+#[test]
+fn requests_with_acks_1_are_appended_during_a_sync_and_share_the_next() {
+    for (second_sync, error) in [(Ok(()), 0), (Err("EIO".to_owned()), 56)] {
+        let mut rig = with_manual_syncs(Durability::Batch, &[], &[]);
+        let connection = rig.connect();
+        for _ in 0..10 {
+            send_to_leader(&mut rig, connection, "t");
+        }
+        rig.pass_ms(20);
+        assert!(rig.outcome(connection).is_none());
+        assert!(rig.broker.is_sync_for_acks(rig.flushes[0].0));
+
+        rig.flush(Ok(()));
+        assert_eq!(error_of(&mut rig, connection), 0);
+        assert!(rig.outcome(connection).is_none(), "it covered only one");
+
+        rig.flush(second_sync);
+        for _ in 1..10 {
+            assert_eq!(error_of(&mut rig, connection), error);
+        }
+    }
+}
+
+#[test]
+fn flush_messages_of_1_syncs_before_the_ack_also_with_os() {
+    let of_topic = with_manual_syncs(Durability::Os, &[], &[("flush.messages", "1")]);
+    let of_broker = with_manual_syncs(Durability::Os, &[("log.flush.interval.messages", "1")], &[]);
+    for mut rig in [of_topic, of_broker] {
+        let connection = send_produce(&mut rig);
+        assert!(rig.outcome(connection).is_none());
+        assert_eq!(
+            rig.fetch("t", 0, 0).1.len(),
+            0,
+            "not shown before it is safe"
+        );
+        rig.flush(Ok(()));
+        assert_eq!(error_of(&mut rig, connection), 0);
+
+        rig.disk.lose_power(1);
+        let mut rig = rig.restart(false);
+        assert_eq!(rig.fetch("t", 0, 0).1.len(), 1);
+    }
+}
+
+#[test]
+fn the_write_that_reaches_flush_messages_waits_for_a_sync_of_its_log_alone() {
+    let mut rig = with_manual_syncs(Durability::Os, &[], &[("flush.messages", "3")]);
+    let connection = rig.connect();
+    for topic in ["u", "t", "t"] {
+        send_to_leader(&mut rig, connection, topic);
+        assert_eq!(error_of(&mut rig, connection), 0);
+    }
+    assert!(rig.flushes.is_empty());
+
+    send_to_leader(&mut rig, connection, "t");
+    assert!(rig.outcome(connection).is_none());
+    assert!(synced(&rig, "/t-0/") && !synced(&rig, "/u-0/"));
+    rig.flush(Ok(()));
+    assert_eq!(error_of(&mut rig, connection), 0);
+
+    rig.pass_ms(1_000);
+    assert!(synced(&rig, "/u-0/"));
+    assert!(!rig.broker.is_sync_for_acks(rig.flushes[0].0));
+}
+
+#[test]
+fn flush_ms_brings_the_sync_forward() {
+    let mut rig = with_manual_syncs(Durability::Os, &[], &[("flush.ms", "100")]);
+    let connection = send_produce(&mut rig);
+    assert_eq!(error_of(&mut rig, connection), 0);
+    rig.pass_ms(99);
+    assert!(!synced(&rig, "/t-0/"));
+    rig.pass_ms(1);
+    assert!(synced(&rig, "/t-0/"));
+}
+
+#[test]
+fn flush_messages_waits_for_nothing_in_memory() {
+    let mut rig = with_manual_syncs(Durability::Memory, &[], &[("flush.messages", "1")]);
+    assert_eq!(rig.produce("t", 0, &["a"]), (0, 0));
+    assert!(rig.flushes.is_empty());
+}

@@ -54,7 +54,8 @@ fn five_requests_are_appended_at_once_and_acknowledged_in_order() {
         let (mut cluster, client) = connected(durability);
         for sent in 1..=5 {
             cluster.write_unacked(client, "t", &["v"]);
-            assert_eq!(may_read_ahead(&mut cluster, client), sent < 5);
+            let has_room = sent < 5 || durability == Durability::Batch;
+            assert_eq!(may_read_ahead(&mut cluster, client), has_room);
         }
         assert_eq!(responses(&mut cluster, client), []);
         // One request after the other would take five round trips of 2 ms.
@@ -62,6 +63,42 @@ fn five_requests_are_appended_at_once_and_acknowledged_in_order() {
         let acknowledged = [0, 1, 2, 3, 4].map(|offset| (ErrorCode::None, offset));
         assert_eq!(responses(&mut cluster, client), acknowledged);
     }
+}
+
+#[test]
+fn with_slow_syncs_32_requests_share_them_and_all_replicas_sync_at_the_same_time() {
+    let (mut cluster, client) = connected(Durability::Batch);
+    cluster.sync_ms = 20;
+    for sent in 1..=32 {
+        cluster.write_unacked(client, "t", &["v"]);
+        assert_eq!(may_read_ahead(&mut cluster, client), sent < 32);
+    }
+    cluster.pass_ms(19);
+    assert_eq!(responses(&mut cluster, client), []);
+
+    // The first record has each replica's first sync, and the others have the second.
+    cluster.pass_ms(20);
+    assert_eq!(responses(&mut cluster, client), [(ErrorCode::None, 0)]);
+    cluster.pass_ms(20);
+    assert_eq!(responses(&mut cluster, client).len(), 31);
+}
+
+#[test]
+fn with_flush_messages_of_1_an_ack_waits_for_the_syncs_of_the_followers() {
+    let mut cluster = TestCluster::with_settings(&[("log.flush.interval.messages", "1")]);
+    cluster.wait_until_all_live();
+    cluster.create(BrokerId(1), "t", 3);
+    cluster.pass_ms(200);
+    let leader = cluster.leader(BrokerId(1), "t").unwrap();
+    let client = cluster.connect(leader);
+    cluster.sync_ms = 20;
+
+    // The followers begin their syncs later than the leader, once they have fetched the record.
+    cluster.write_unacked(client, "t", &["v"]);
+    cluster.pass_ms(20);
+    assert_eq!(responses(&mut cluster, client), []);
+    cluster.pass_ms(19);
+    assert_eq!(responses(&mut cluster, client), [(ErrorCode::None, 0)]);
 }
 
 #[test]
