@@ -382,7 +382,7 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("producer.id.expiration.ms", Int, AtLeast(1), Some("86400000"), "How long the state of an idle idempotent producer is kept."),
     read_only("quota.window.num", Int, AtLeast(1), Some("11"), "Number of samples over which a client's rate is measured for quotas."),
     read_only("quota.window.size.seconds", Int, AtLeast(1), Some("1"), "Length of each sample of a client's rate."),
-    read_only("replica.fetch.max.bytes", Int, AtLeast(0), Some("1048576"), "Maximum bytes that a follower fetches per partition. A larger first batch is still sent in full."),
+    read_only("replica.fetch.max.bytes", Int, AtLeast(0), Some("1048576"), "Maximum bytes that a follower fetches per partition. A larger first batch is still sent in full. If unset, durability batch uses 4 MiB."),
     read_only("replica.fetch.min.bytes", Int, AtLeast(1), Some("1"), "Minimum bytes that a leader collects for a follower's fetch, waiting up to replica.fetch.wait.max.ms."),
     read_only("replica.fetch.response.max.bytes", Int, AtLeast(0), Some("10485760"), "Maximum size of a response to a follower's fetch."),
     // Kafka has no upper bound; here a leader that has not responded for 1.5 s is considered lost.

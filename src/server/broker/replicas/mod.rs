@@ -36,10 +36,12 @@ use deletions::PendingDeletions;
 use first_acks::FirstAckWatch;
 use flush::FlushScheduler;
 use klar_base::ids::{BrokerId, ConnectionId, Offset, Time, TopicId};
+use klar_model::Durability;
+use klar_model::configs::broker_config_def;
 use klar_replica::{
     IsrProposal, IsrProposalId, IsrRemovalReason, ReplicaFetchLimits, ReplicaFetcher,
 };
-use klar_state::metadata::MetadataImage;
+use klar_state::metadata::{ConfigSource, MetadataImage};
 use klar_storage::{LastRun, Log, TailBudget};
 pub(super) use log_events::log_note_event;
 use lost::LostReplica;
@@ -236,12 +238,24 @@ impl ReplicaManager {
     }
 }
 
+/// The default of `replica.fetch.max.bytes` with durability `batch`. A follower syncs between two fetches, so Kafka's
+/// 1 MiB would limit a partition to 50 MB/s where a sync takes 20 ms.
+const SYNCED_FETCH_PARTITION_BYTES: i32 = 4 * 1024 * 1024;
+
 fn fetch_limits(node: &BrokerNode) -> ReplicaFetchLimits {
+    let syncs_each_fetch = node.config.durability == Durability::Batch;
+    let is_default = broker_config_def("replica.fetch.max.bytes").is_some_and(|row| {
+        node.settings.broker_config(&node.image, row).source == ConfigSource::Default
+    });
     let number = |name| i32::try_from(node.config_number(name)).unwrap_or(i32::MAX);
     ReplicaFetchLimits {
         max_wait_ms: number("replica.fetch.wait.max.ms"),
         min_bytes: number("replica.fetch.min.bytes"),
         max_bytes: number("replica.fetch.response.max.bytes"),
-        partition_max_bytes: number("replica.fetch.max.bytes"),
+        partition_max_bytes: if syncs_each_fetch && is_default {
+            SYNCED_FETCH_PARTITION_BYTES
+        } else {
+            number("replica.fetch.max.bytes")
+        },
     }
 }

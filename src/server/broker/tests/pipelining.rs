@@ -84,6 +84,20 @@ fn with_slow_syncs_32_requests_share_them_and_all_replicas_sync_at_the_same_time
 }
 
 #[test]
+fn a_follower_that_syncs_each_fetch_takes_several_large_batches_at_once() {
+    let (mut cluster, client) = connected(Durability::Batch);
+    cluster.sync_ms = 20;
+    let value = "v".repeat(900_000);
+    for _ in 0..5 {
+        cluster.write_unacked(client, "t", &[value.as_str()]);
+    }
+
+    // That is time for two syncs. Fetches of 1 MiB would need five.
+    cluster.pass_ms(59);
+    assert_eq!(responses(&mut cluster, client).len(), 5);
+}
+
+#[test]
 fn with_flush_messages_of_1_an_ack_waits_for_the_syncs_of_the_followers() {
     let mut cluster = TestCluster::with_settings(&[("log.flush.interval.messages", "1")]);
     cluster.wait_until_all_live();
