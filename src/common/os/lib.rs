@@ -31,8 +31,8 @@ pub use socket_owners::{
 };
 pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{
-    HeldDirectory, MAPS_FILES, absolute, forbid_deletion, make_private_dir, owner, read_at,
-    restrict_to_owner, retry_if_busy, sync_path, verbatim_path, volume, write_all_at,
+    HeldDirectory, MAPS_FILES, absolute, forbid_deletion, make_private_dir, owner, quick_sync_path,
+    read_at, restrict_to_owner, retry_if_busy, sync_path, verbatim_path, volume, write_all_at,
 };
 pub use this::local::{
     LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_paths,
@@ -51,6 +51,10 @@ use unix as this;
 pub use user_files::{AtomicFile, open_regular, read_regular, with_path};
 #[cfg(windows)]
 use windows as this;
+
+/// Whether a power loss can take what [`quick_sync_path`] has synced, until the next [`sync_path`] of any file on that
+/// drive. On macOS, `fsync` only hands the bytes to the drive, and flushing its cache can take 20 ms.
+pub const QUICK_SYNC_LEAVES_DRIVE_CACHE: bool = cfg!(target_os = "macos");
 
 /// Whether an error says that this process or the system has no file descriptor left.
 pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
@@ -113,10 +117,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         std::fs::write(&file, b"x").unwrap();
-        sync_path(&file).unwrap();
-        sync_path(dir.path()).unwrap();
-        let gone = sync_path(&dir.path().join("gone")).unwrap_err();
-        assert_eq!(gone.kind(), std::io::ErrorKind::NotFound);
+        for sync in [sync_path, quick_sync_path] {
+            sync(&file).unwrap();
+            sync(dir.path()).unwrap();
+            let gone = sync(&dir.path().join("gone")).unwrap_err();
+            assert_eq!(gone.kind(), std::io::ErrorKind::NotFound);
+        }
     }
 
     /// Windows treats some names as devices, even with an extension, unless the path is verbatim.

@@ -525,7 +525,14 @@ impl BrokerDriver {
             BrokerEffect::Close { to, reason } => self.with_slot(to, |slot| slot.close(&reason)),
             BrokerEffect::Send { to, channel, frame } => self.peers.send(to, channel, frame),
             BrokerEffect::Disconnect { to, channel } => self.peers.disconnect(to, channel),
-            BrokerEffect::Flush { token, files } => self.flush.send(FlushRequest { token, files }),
+            BrokerEffect::Flush { token, files } => {
+                let is_for_acks = self.broker.borrow().is_sync_for_acks(token);
+                self.flush.send(FlushRequest {
+                    token,
+                    files,
+                    is_for_acks,
+                });
+            }
             BrokerEffect::Clean {
                 cleaning,
                 bytes_per_s,

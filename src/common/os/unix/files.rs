@@ -31,6 +31,16 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
 /// Keeps other programs from deleting or renaming the file while it is open, where the system can. Unix cannot.
 pub fn forbid_deletion(_options: &mut OpenOptions) {}
 
+/// Like [`sync_path`], but may leave the bytes in the drive's cache: see [`crate::QUICK_SYNC_LEAVES_DRIVE_CACHE`].
+pub fn quick_sync_path(path: &Path) -> io::Result<()> {
+    if !crate::QUICK_SYNC_LEAVES_DRIVE_CACHE {
+        return sync_path(path);
+    }
+    // On macOS, `File::sync_all` and `File::sync_data` are F_FULLFSYNC.
+    let file = File::open(path)?;
+    rustix::io::retry_on_intr(|| rustix::fs::fsync(&file)).map_err(io::Error::from)
+}
+
 /// A directory that is held open, so that no other one can get its identity.
 pub struct HeldDirectory(File);
 

@@ -64,6 +64,10 @@ pub fn forbid_deletion(options: &mut OpenOptions) {
     options.share_mode(FILE_SHARE_READ | FILE_SHARE_WRITE);
 }
 
+pub fn quick_sync_path(path: &Path) -> io::Result<()> {
+    sync_path(path)
+}
+
 /// Windows has no stable interface in `std` for a directory's identity, so a replaced one is not recognized.
 pub struct HeldDirectory;
 

@@ -18,11 +18,22 @@ pub fn sync_paths(
     paths: &[PathBuf],
     should_continue: impl Fn() -> bool + Sync,
 ) -> Vec<io::Result<()>> {
+    sync_paths_with(klar_os::sync_path, paths, should_continue)
+}
+
+/// Like [`sync_paths`], with the function that syncs one path.
+pub fn sync_paths_with(
+    sync_path: fn(&Path) -> io::Result<()>,
+    paths: &[PathBuf],
+    should_continue: impl Fn() -> bool + Sync,
+) -> Vec<io::Result<()>> {
     let sync = |path: &PathBuf| {
-        if should_continue() {
-            sync_path(path)
-        } else {
-            Err(io::Error::other("the sync was cancelled"))
+        if !should_continue() {
+            return Err(io::Error::other("the sync was cancelled"));
+        }
+        match sync_path(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            synced => synced,
         }
     };
     let sync_each = |paths: &[PathBuf]| -> Vec<io::Result<()>> { paths.iter().map(sync).collect() };
@@ -43,13 +54,6 @@ pub fn sync_paths(
         }
         synced
     })
-}
-
-fn sync_path(path: &Path) -> io::Result<()> {
-    match klar_os::sync_path(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        synced => synced,
-    }
 }
 
 #[cfg(test)]
