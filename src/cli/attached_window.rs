@@ -9,12 +9,12 @@ use std::time::Duration;
 use klar_app::{WindowOpenError, WindowOptions};
 use klar_base::word_lists::join_with_and;
 use klar_copy::REMOTE_BACKEND;
-use klar_model::{ClusterSnapshot, Failure, shell_word};
+use klar_model::{ClusterSnapshot, Durability, Failure, shell_word};
 use klar_source::SnapshotSource as _;
 use klar_source::attached::{AttachStatus, AttachedSource};
 use klar_source::locations::default_data_dir;
 
-use super::options::{DurabilityChoice, GlobalOptions};
+use super::options::GlobalOptions;
 use super::shared_options::registry_port;
 
 /// How long the window waits for the first snapshot before it opens without one.
@@ -60,7 +60,12 @@ pub fn ignored_options_notice(
         ("--racks", options.racks.is_some()),
         ("--secure", options.secure),
         ("--secure-only", options.secure_only),
-        ("--durability", options.durability != DurabilityChoice::Os),
+        (
+            "--durability",
+            options
+                .durability
+                .is_some_and(|choice| Durability::from(choice) != running.durability),
+        ),
         ("--strict", options.strict),
         ("--plain-registry", options.plain_registry),
         ("--set", !options.settings.is_empty()),
@@ -205,6 +210,7 @@ mod tests {
     #[test]
     fn a_second_start_names_the_options_that_it_cannot_apply() {
         assert_eq!(notice("klar --data-dir d --port 0"), None);
+        assert_eq!(notice("klar --durability os"), None, "it runs with that");
         assert_eq!(
             notice("klar --port 9292 --durability batch --secure").unwrap(),
             "This window shows the running cluster, so --port, --secure and --durability had no effect."

@@ -51,9 +51,9 @@ pub struct GlobalOptions {
     /// As --secure, but other machines and containers must log in: the plaintext listener stays on loopback
     #[arg(long, global = true)]
     pub secure_only: bool,
-    /// When records are written and synced to disk
-    #[arg(long, value_enum, global = true, default_value = "os")]
-    pub durability: DurabilityChoice,
+    /// When records are written and synced to disk [default: batch, or os with --ephemeral]
+    #[arg(long, value_enum, global = true)]
+    pub durability: Option<DurabilityChoice>,
     /// Respond as Apache Kafka does: with its timeouts and delays, and with the temporary errors that klar otherwise waits out
     #[arg(long, global = true)]
     pub strict: bool,
@@ -83,6 +83,16 @@ pub enum DurabilityChoice {
     Batch,
     /// never written to a file
     Memory,
+}
+
+impl From<DurabilityChoice> for Durability {
+    fn from(choice: DurabilityChoice) -> Durability {
+        match choice {
+            DurabilityChoice::Os => Durability::Os,
+            DurabilityChoice::Batch => Durability::Batch,
+            DurabilityChoice::Memory => Durability::Memory,
+        }
+    }
 }
 
 /// What the options, the start file and the environment ask for together.
@@ -176,16 +186,13 @@ impl GlobalOptions {
         } else {
             Some(self.directory()?)
         };
+        let default_durability = ClusterConfig::default_durability(data_dir.as_deref());
         let config = ClusterConfig {
             data_dir,
             listen: self.listen,
             port: self.port.unwrap_or(DEFAULT_PORT),
             brokers: self.brokers.max(file.brokers).or(one),
-            durability: match self.durability {
-                DurabilityChoice::Os => Durability::Os,
-                DurabilityChoice::Batch => Durability::Batch,
-                DurabilityChoice::Memory => Durability::Memory,
-            },
+            durability: self.durability.map_or(default_durability, Durability::from),
             settings: settings.chain(strict).collect(),
             stay_after_crash: false,
         };
@@ -295,6 +302,26 @@ pub fn parse_setting(text: &str) -> Result<(String, String), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_directory_that_lasts_is_synced_before_the_ack_by_default() {
+        for (ephemeral, durability, expected) in [
+            (false, None, Durability::Batch),
+            (true, None, Durability::Os),
+            (false, Some(DurabilityChoice::Os), Durability::Os),
+            (true, Some(DurabilityChoice::Batch), Durability::Batch),
+        ] {
+            let options = GlobalOptions {
+                data_dir: (!ephemeral).then(|| "kept".into()),
+                ephemeral,
+                durability,
+                ..GlobalOptions::default()
+            };
+            assert_eq!(options.start_request().unwrap().config.durability, expected);
+        }
+        assert_eq!(ClusterConfig::in_dir("kept").durability, Durability::Batch);
+        assert_eq!(ClusterConfig::default().durability, Durability::Os);
+    }
 
     #[test]
     fn an_advertised_host_may_have_a_port() {

@@ -120,6 +120,18 @@ fn nothing_acknowledged_is_lost_where_an_ack_waits_for_the_disk() {
 }
 
 #[test]
+fn by_default_a_directory_that_lasts_keeps_what_was_acknowledged() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    assert_eq!(klar.snapshot()["durability"], "batch");
+    klar.ctl_ok(&["topics", "create", "t", "--partitions", "1"]);
+    produce(&klar, 50);
+    cut_power(&klar);
+    assert_eq!(events(&klar, "records_lost").len(), 0);
+    assert_eq!(read_all(&klar).len(), 50);
+}
+
+#[test]
 fn memory_keeps_nothing() {
     let klar = Klar::with_three_brokers(&["--ephemeral", "--durability", "memory"]);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
@@ -146,7 +158,8 @@ fn a_start_after_sigkill_warns_of_a_loss_only_if_the_machine_has_restarted() {
     for brokers in ["--brokers=1", "--brokers=3"] {
         let dir = fresh_dir();
         let path = dir.path().to_str().unwrap();
-        let start = || Klar::with(&["--port=0", "--data-dir", path, brokers, LONGER_SESSION]);
+        let options = ["--port=0", "--durability=os", brokers, LONGER_SESSION];
+        let start = || Klar::with(&[&options[..], &["--data-dir", path]].concat());
         let klar = start();
         klar.ctl_ok(&["topics", "create", "t", "--partitions", "6"]);
         klar.ctl_ok(&["produce", "t", "--value", "v"]);

@@ -257,7 +257,7 @@ pub enum Durability {
     /// Written before the ack; synced on roll, clean stop and every second.
     #[default]
     Os,
-    /// Synced before the ack. One sync covers many acks.
+    /// Synced before the ack. One sync covers many acks. klar chooses it for a directory that lasts.
     Batch,
     /// Never written to a file.
     Memory,

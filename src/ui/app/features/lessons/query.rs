@@ -2,7 +2,7 @@
 
 use klar_diagnosis::faults::list;
 use klar_lessons::Lesson;
-use klar_model::{AclResourceType, ClusterSnapshot, Command};
+use klar_model::{AclResourceType, ClusterSnapshot, Command, Durability};
 use klar_query::scenes::bystanders;
 
 use super::conflicts;
@@ -50,13 +50,22 @@ impl LessonObstacle {
         lesson: &Lesson,
         snapshot: &ClusterSnapshot,
     ) -> Option<LessonObstacle> {
-        if lesson
-            .durability
-            .is_some_and(|needed| needed != snapshot.durability)
+        if let Some(needed) = lesson.durability
+            && needed != snapshot.durability
         {
+            let message = match needed {
+                Durability::Os => {
+                    "The experiment needs a cluster that acknowledges records before they are on disk, as Kafka does (`--durability os`)."
+                }
+                Durability::Batch => {
+                    "The experiment needs a cluster started with `--durability batch`."
+                }
+                Durability::Memory => {
+                    "The experiment needs a cluster started with `--durability memory`."
+                }
+            };
             return Some(LessonObstacle {
-                message: "The experiment needs a cluster started with a different `--durability`."
-                    .to_owned(),
+                message: message.to_owned(),
                 can_override: false,
                 deletions: Vec::new(),
                 remedy: None,
