@@ -27,9 +27,14 @@ use crate::transactions;
 pub const TOPIC: &str = "bench";
 const GB: f64 = 1e9;
 
-/// A single klar broker; `IDEAL` is its baseline.
-const KLAR: ServerSpec = ServerSpec {
+/// A single klar broker.
+pub const KLAR: ServerSpec = ServerSpec {
     kind: ServerKind::Klar,
+    brokers: 1,
+};
+/// The same without a sync before each ack; `IDEAL` is its baseline.
+const OS_KLAR: ServerSpec = ServerSpec {
+    kind: ServerKind::OsKlar,
     brokers: 1,
 };
 const IDEAL: ServerSpec = ServerSpec {
@@ -109,7 +114,11 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
         replicated::throughput(bench, "100 B", SMALL)
     }),
     ("replicated, against Apache Kafka", |bench| {
-        replicated::against_apache(bench, [("1 KiB", LARGE), ("100 B", SMALL)])
+        replicated::against_apache(bench, &[("1 KiB", LARGE, 2.0), ("100 B", SMALL, 1.0)])
+    }),
+    ("durable by default", |bench| {
+        sustained::against_disk(bench, LARGE)?;
+        replicated::against_apache(bench, &[("1 KiB", LARGE, 2.0)])
     }),
     ("produce to 1,000 partitions", wide_topic),
     ("ack latency", latency),
@@ -347,7 +356,7 @@ fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResu
     let mut taken = [(); 3].map(|()| [ThroughputRounds::default(), ThroughputRounds::default()]);
     let mut peak_bytes = 0;
     for round in 0..=bench.rounds {
-        for (shape, rates) in [KLAR, IDEAL, SYNCED_IDEAL].into_iter().zip(&mut taken) {
+        for (shape, rates) in [OS_KLAR, IDEAL, SYNCED_IDEAL].into_iter().zip(&mut taken) {
             // The first round warms the machine up.
             if round == 1 {
                 *rates = Default::default();
@@ -360,7 +369,7 @@ fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResu
             consumed.measure(&pids, records.size, || {
                 raw_consumer::consume(&target, records.count).map_err(error_text)
             })?;
-            if shape.kind == ServerKind::Klar {
+            if shape.kind == ServerKind::OsKlar {
                 peak_bytes = peak_bytes.max(server.resident_peak().map_err(error_text)?);
             }
             server.discard();
@@ -416,14 +425,14 @@ pub fn produce_rounds(
 }
 
 fn wide_topic(bench: &BenchConfig) -> BenchResult {
-    let mut rounds = produce_rounds(bench, &[KLAR, IDEAL], WIDE_TOPIC, LARGE)?;
+    let mut rounds = produce_rounds(bench, &[OS_KLAR, IDEAL], WIDE_TOPIC, LARGE)?;
     let (klar, ideal) = (rounds.remove(0), rounds.remove(0));
     klar.print("1,000 partitions: 1 KiB", ideal, 0.85, 1.2);
     Ok(())
 }
 
 fn latency(bench: &BenchConfig) -> BenchResult {
-    ack_latency(bench, [KLAR, IDEAL], "ack")
+    ack_latency(bench, [OS_KLAR, IDEAL], "ack")
 }
 
 /// Percentiles of acknowledgement latency at a low record rate.
@@ -610,7 +619,7 @@ fn many_partitions(bench: &BenchConfig) -> BenchResult {
 fn many_connections(bench: &BenchConfig) -> BenchResult {
     let mut taken = Vec::new();
     let mut opened = Vec::new();
-    for shape in [KLAR, IDEAL] {
+    for shape in [OS_KLAR, IDEAL] {
         let server = bench.fresh(shape)?;
         let begun = Instant::now();
         let mut held = open_many(&server, MANY_CONNECTIONS).map_err(error_text)?;

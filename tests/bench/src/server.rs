@@ -12,11 +12,14 @@ use crate::sink;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerKind {
+    /// klar with its default durability, which syncs before every ack.
     Klar,
-    /// One of [`other_programs`].
+    /// klar with durability `os`, which the ideal sinks imitate.
+    OsKlar,
+    /// One of [`other_programs`], with durability `os`.
     OtherKlar(usize),
     Ideal,
-    /// Ideal sinks that sync their files as often as klar does.
+    /// Ideal sinks that sync their files as often as klar does with durability `os`.
     SyncedIdeal,
 }
 
@@ -124,7 +127,7 @@ impl BenchServer {
         let kind = shape.kind;
         let brokers = shape.brokers.to_string();
         let mut command = match kind {
-            ServerKind::Klar | ServerKind::OtherKlar(_) => {
+            ServerKind::Klar | ServerKind::OsKlar | ServerKind::OtherKlar(_) => {
                 let mut command = match kind {
                     ServerKind::OtherKlar(index) => Command::new(&other_programs()[index]),
                     _ => klar_command()?,
@@ -134,6 +137,7 @@ impl BenchServer {
                     .arg(dir);
                 let partitions = format!("num.partitions={}", sink::partitions("", shape.brokers));
                 command.args(["--set", &partitions]).args(options);
+                command.args((kind != ServerKind::Klar).then_some("--durability=os"));
                 command
             }
             ServerKind::Ideal | ServerKind::SyncedIdeal => {
@@ -179,7 +183,7 @@ impl BenchServer {
     /// Makes sure the topic is there with the partitions every load uses.
     pub fn make_topic(&self, topic: &str) -> io::Result<()> {
         let mut connection = RawConnection::open(&self.bootstrap)?;
-        if matches!(self.shape.kind, ServerKind::Klar | ServerKind::OtherKlar(_)) {
+        if !matches!(self.shape.kind, ServerKind::Ideal | ServerKind::SyncedIdeal) {
             let ServerSpec { brokers, .. } = self.shape;
             connection.create_topic(topic, sink::partitions(topic, brokers), brokers as i16)?;
         }

@@ -67,7 +67,7 @@ const APIS: &[(i16, i16, i16)] = &[
     (18, 0, 3),
 ];
 
-/// As with klar's default durability.
+/// As with klar's durability `os`.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const NO_COORDINATOR: i16 = 15;
 /// Bytes of the length in front of each frame.
