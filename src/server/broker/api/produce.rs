@@ -3,9 +3,10 @@
 //! A batch is validated and appended as the bytes that arrived. Only its base offset and leader epoch are overwritten,
 //! and its maximum timestamp if the producer's is wrong. acks=0 gets no response, and an error closes its connection.
 //! acks=all gets its response once all in-sync replicas have the records, or after `timeout_ms`. With durability
-//! `batch` or `flush.messages` the response waits for the sync. If a partition appears twice in a request, the last entry counts. Topics
-//! are named by id from version 13 on (KIP-516) and are never created here. A topic with a `compression.type`
-//! recompresses batches of another codec. Transactional batches first go through `produce_transactional`.
+//! `batch` or `flush.messages` the response waits for the sync. If a partition appears twice in a request, the last
+//! entry counts. Topics are named by id from version 13 on (KIP-516) and are never created here. A topic with a
+//! `compression.type` recompresses batches of another codec. Transactional batches first go through
+//! `produce_transactional`.
 //!
 //! Differs from Apache Kafka: a partition's records have to be exactly one batch, as all of Kafka's clients send them.
 //! A request's batches are decompressed up to 32 MiB in total: beyond that klar trusts their headers. Compacted topics
