@@ -1,5 +1,6 @@
 //! A broker's record of its open and recently closed connections.
 
+mod acknowledged;
 mod idle;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -92,6 +93,7 @@ pub(super) struct ConnectionTable {
     closed: VecDeque<ConnectionSnapshot>,
     closed_snapshots: Option<Arc<Vec<ConnectionSnapshot>>>,
     close_event_limiter: EventRateLimiter,
+    acknowledged: acknowledged::AcknowledgedBatches,
 }
 
 impl ConnectionTable {

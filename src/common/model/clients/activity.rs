@@ -23,7 +23,7 @@ const RATE_WINDOW_US: u64 = 5_000_000;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClientActivity {
-    /// By topic. Only appended records count.
+    /// By topic, from the first append on. With acks=all, a record counts only once it is acknowledged.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub produced: Vec<TopicActivity>,
     /// By topic, including those whose fetches returned nothing. A record counts each time that it is sent.

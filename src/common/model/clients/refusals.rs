@@ -86,6 +86,12 @@ impl RequestRefusal {
         matches!(&*self.api, "Produce" | "AddPartitionsToTxn")
     }
 
+    /// Whether the leader appended the records, and then waited for its followers in vain.
+    #[doc(hidden)]
+    pub fn is_replication_timeout(&self) -> bool {
+        self.injected_by.is_none() && self.api == "Produce" && self.error == "REQUEST_TIMED_OUT"
+    }
+
     pub fn is_read(&self) -> bool {
         matches!(&*self.api, "Fetch" | "ShareFetch")
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use klar_base::TRANSACTION_STATE_TOPIC;
 use klar_base::word_lists::join_at_most;
 use klar_model::amounts::pluralize;
-use klar_model::{SCHEMAS_TOPIC, TopicSnapshot, TransactionState, TransferDirection};
+use klar_model::{SCHEMAS_TOPIC, TopicSnapshot, TransactionState, TransferDirection, WaitReason};
 
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list};
 use crate::problems::near_name::{is_misspelling, suggestion};
@@ -168,11 +168,30 @@ fn other_writes(
         .is_some_and(|test| !test.created_topics.contains(&topic.name))
     {
         ("klar itself or earlier tests", rest)
+    } else if rest > imported && has_unacknowledged_writes(evidence, &topic.name) {
+        ("klar itself or unacknowledged requests", rest)
     } else if is_complete || rest <= imported {
         ("klar itself", rest)
     } else {
         ("klar itself or earlier clients", rest)
     }
+}
+
+/// Whether the logs may have records that count for no connection, because they were never acknowledged.
+fn has_unacknowledged_writes(evidence: &SummaryEvidence<'_>, topic: &str) -> bool {
+    let is_waiting = evidence.snapshot.in_flight.iter().any(|request| {
+        request.waits_for == WaitReason::Replicas
+            && request.partitions.iter().any(|(name, _)| name == topic)
+    });
+    let connections = evidence.connections.iter();
+    let mut refusals = connections.flat_map(|connection| &connection.contact.activity.refusals);
+
+    is_waiting
+        || refusals.any(|refusal| {
+            let is_after_append = refusal.is_replication_timeout()
+                || refusal.error == "NOT_ENOUGH_REPLICAS_AFTER_APPEND";
+            is_after_append && refusal.topic.as_deref() == Some(topic)
+        })
 }
 
 pub(super) fn transaction_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use klar_protocol::messages::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceData, TopicProduceResponse,
@@ -66,6 +66,7 @@ struct AppendedBatch {
     log_start_offset: i64,
     leader_epoch: LeaderEpoch,
     end_offset: Offset,
+    producer: ProducerId,
     /// Whether its acknowledgement must wait for a sync.
     needs_sync: bool,
     is_duplicate: bool,
@@ -135,6 +136,18 @@ impl ReceivedProduce {
 impl AppendedBatch {
     fn offsets(&self) -> Range<Offset> {
         Offset(self.base_offset)..self.end_offset
+    }
+
+    fn pending_ack(&self, key: PartitionKey, position: (usize, usize)) -> PendingAck {
+        PendingAck {
+            key,
+            leader_epoch: self.leader_epoch,
+            end_offset: self.end_offset,
+            needs_sync: self.needs_sync,
+            producer: self.producer,
+            records: self.end_offset.0.abs_diff(self.base_offset),
+            position,
+        }
     }
 
     fn into_response(self, index: i32) -> PartitionProduceResponse {
@@ -226,13 +239,8 @@ pub(super) fn execute_produce(
             if let (Ok(stored), Ok(id)) = (&result, id)
                 && (acks == ACKS_ALL || (acks == 1 && stored.needs_sync))
             {
-                pending.push(PendingAck {
-                    key: (id, index),
-                    leader_epoch: stored.leader_epoch,
-                    end_offset: stored.end_offset,
-                    needs_sync: stored.needs_sync,
-                    position: (response.responses.len(), partition_responses.len()),
-                });
+                let position = (response.responses.len(), partition_responses.len());
+                pending.push(stored.pending_ack((id, index), position));
             }
             partition_responses.push(match result {
                 Ok(stored) => stored.into_response(index),
@@ -400,12 +408,7 @@ fn append_as_leader(
     let bytes = records.len();
     let records = with_latest_timestamp(records, header.max_timestamp_ms);
     let leader_epoch = partition.leader_epoch;
-    let appended = log.append(
-        &mut *broker.node.disk,
-        wall_time,
-        records,
-        partition.leader_epoch,
-    );
+    let appended = log.append(&mut *broker.node.disk, wall_time, records, leader_epoch);
     let (log_start, synced) = (log.log_start().0, log.recovery_point());
     let appended = match appended {
         Ok(appended) => appended,
@@ -424,7 +427,9 @@ fn append_as_leader(
         }
         let count = u64::try_from(header.record_count).unwrap_or(0);
         if let Some(activity) = broker.connections.activity_mut(context.connection) {
-            activity.on_produced(context.now, &topic.name, count, header.producer_id);
+            // With acks=all, the records count when they are acknowledged.
+            let written = if acks == ACKS_ALL { 0 } else { count };
+            activity.on_produced(context.now, &topic.name, written, header.producer_id);
         }
         let offsets = appended.base..appended.last + 1;
         record_produced(broker, context, key, (offsets, leader_epoch), &header);
@@ -441,6 +446,7 @@ fn append_as_leader(
         log_start_offset: log_start,
         leader_epoch,
         end_offset: appended.last + 1,
+        producer: header.producer_id,
         needs_sync: broker.replicas.must_sync_before_ack(key, appended.last + 1),
         is_duplicate: appended.duplicate,
     })

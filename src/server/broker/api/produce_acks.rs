@@ -88,7 +88,7 @@ pub(super) fn complete_or_delay_produce(
         broker.parked.push_pipelined(connection, queued);
         return Ok(Disposition::Parked);
     }
-    resolve_pending_acks(&broker.replicas, &mut wait);
+    resolve_pending_acks(broker, &mut wait);
     if wait.pending.is_empty() {
         return finish_produce(broker, &wait.context, wait.acks, &wait.response);
     }
@@ -104,10 +104,23 @@ pub(super) fn complete_or_delay_produce(
 }
 
 /// Removes the pending acks whose outcome is known by now.
-fn resolve_pending_acks(replicas: &ReplicaManager, wait: &mut DelayedProduce) {
+fn resolve_pending_acks(broker: &mut Broker, wait: &mut DelayedProduce) {
+    let replicas = &broker.replicas;
     for ack in std::mem::take(&mut wait.pending) {
         match ack_outcome(replicas, wait.acks, &ack) {
-            Some(Ok(())) => {}
+            // With acks=1, the records have counted since their append.
+            Some(Ok(())) if wait.acks != ACKS_ALL => {}
+            Some(Ok(())) => {
+                if let Some(topic) = replicas.topics.get(&ack.key.0) {
+                    broker.connections.on_acknowledged(
+                        &wait.context,
+                        &topic.name,
+                        (ack.producer, ack.key),
+                        ack.end_offset,
+                        ack.records,
+                    );
+                }
+            }
             Some(Err(error)) => wait.fail(ack.position, error),
             None => wait.pending.push(ack),
         }
@@ -140,7 +153,7 @@ pub(crate) fn try_complete_produce(broker: &mut Broker, connection: ConnectionId
     let Some(ParkedRequest::Produce(mut wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    resolve_pending_acks(&broker.replicas, &mut wait);
+    resolve_pending_acks(broker, &mut wait);
     if wait.pending.is_empty() {
         return respond_in_order(broker, &wait);
     }
@@ -154,7 +167,7 @@ pub(crate) fn expire_produce(broker: &mut Broker, connection: ConnectionId) {
     let Some(ParkedRequest::Produce(mut wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    resolve_pending_acks(&broker.replicas, &mut wait);
+    resolve_pending_acks(broker, &mut wait);
     for ack in std::mem::take(&mut wait.pending) {
         wait.fail(ack.position, ErrorCode::RequestTimedOut);
     }

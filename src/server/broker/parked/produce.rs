@@ -1,6 +1,6 @@
 //! A Produce request that waits for the disk, for replicas or for its transaction's coordinator.
 
-use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_base::ids::{LeaderEpoch, Offset, ProducerId, Time};
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 
@@ -65,6 +65,8 @@ pub(crate) struct PendingAck {
     pub end_offset: Offset,
     /// Whether this broker must have synced it first.
     pub needs_sync: bool,
+    pub producer: ProducerId,
+    pub records: u64,
     /// The indexes of its topic and partition in the response.
     pub position: (usize, usize),
 }

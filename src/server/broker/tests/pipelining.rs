@@ -6,7 +6,7 @@ use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::{Client, TestCluster};
-use crate::rig::{batch, produce_request};
+use crate::rig::{batch, idempotent, produce_request};
 
 /// Three brokers with the topic `t`, and a connection to its leader.
 fn connected(durability: Durability) -> (TestCluster, Client) {
@@ -194,4 +194,45 @@ fn nothing_else_is_pipelined_and_a_closed_connection_leaves_nothing_behind() {
         });
     }
     assert_eq!(cluster.produce(leader, "t", &["last"]), (0, 6));
+}
+
+/// The records that the broker's open connections count as written.
+fn written(cluster: &mut TestCluster, broker: BrokerId) -> u64 {
+    let snapshot = cluster.snapshot(broker);
+    let connections = snapshot.connections.iter();
+    let produced = connections.flat_map(|connection| &connection.contact.activity.produced);
+    produced.map(|topic| topic.records).sum()
+}
+
+#[test]
+fn a_write_counts_for_its_connection_once_and_only_when_it_is_acknowledged() {
+    for is_idempotent in [false, true] {
+        let (mut cluster, client) = connected(Durability::Os);
+        let records = if is_idempotent {
+            idempotent(cluster.now(), 7, 0, 0, &["a", "b"])
+        } else {
+            batch(cluster.now(), &["a", "b"])
+        };
+        let mut request = produce_request("t", 0, Some(records), -1);
+
+        // The followers need longer than this.
+        request.timeout_ms = 0;
+        post(&mut cluster, client, &request);
+        cluster.pass_ms(20);
+        let timed_out = [(ErrorCode::RequestTimedOut, -1)];
+        assert_eq!(responses(&mut cluster, client), timed_out);
+        assert_eq!(written(&mut cluster, client.0), 0);
+
+        request.timeout_ms = 30_000;
+        post(&mut cluster, client, &request);
+        cluster.pass_ms(20);
+        assert_eq!(responses(&mut cluster, client)[0].0, ErrorCode::None);
+        assert_eq!(written(&mut cluster, client.0), 2);
+
+        // As after a lost response. Without idempotence, nothing shows that this is a retry.
+        post(&mut cluster, client, &request);
+        cluster.pass_ms(20);
+        let expected = if is_idempotent { 2 } else { 4 };
+        assert_eq!(written(&mut cluster, client.0), expected);
+    }
 }
