@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_libraries::AdvisedClient;
-use klar_model::{ConnectionSnapshot, RefusalKind};
+use klar_model::{ConnectionSnapshot, RefusalKind, RequestRefusal};
 
 use super::partitions::RECENT_MS;
 use super::refusals::{LastingRefusal, is_consumer};
@@ -13,8 +13,8 @@ use crate::AvailabilityCheck;
 use crate::flow::{ClientPlace, FlowDirection, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
 use crate::problems::{
-    DENIED, DiagnosedProblem, OFFLINE_PARTITIONS, ProblemSeverity, REJECTED, UNDER_MIN_ISR,
-    UNREACHABLE_BROKERS,
+    DENIED, DiagnosedProblem, ISOLATED_LEADER, OFFLINE_PARTITIONS, ProblemSeverity, REJECTED,
+    UNDER_MIN_ISR, UNREACHABLE_BROKERS,
 };
 use crate::stranded::serving_stale_leader;
 
@@ -307,32 +307,9 @@ impl ApplicationAccess<'_> {
     ) -> Vec<DiagnosedProblem> {
         let mut added = BTreeMap::new();
         self.refusals.retain_mut(|refusal| {
-            let series = &refusal.series;
-            let is_real = series.injected_by.is_none();
-            let is_denial = is_real && series.error.ends_with("AUTHORIZATION_FAILED");
-            let explains = |problem: &&DiagnosedProblem| match &*problem.kind {
-                DENIED => {
-                    is_denial
-                        && refusal
-                            .connections
-                            .iter()
-                            .any(|connection| is_about(problem, connection))
-                }
-                OFFLINE_PARTITIONS | UNDER_MIN_ISR => {
-                    let is_needed = |topic: &str| {
-                        Some(topic) == series.topic.as_deref()
-                            || topic.starts_with("__") && series.error.contains("COORDINATOR")
-                    };
-                    is_real
-                        && series.kind >= RefusalKind::Retriable
-                        && problem.subject.topics().any(is_needed)
-                }
-                _ => false,
-            };
-
             refusal.problem = known
                 .iter()
-                .find(explains)
+                .find(|problem| explains(problem, refusal))
                 .map(|problem| problem.id.clone());
             if refusal.problem.is_some()
                 || refusal
@@ -341,7 +318,7 @@ impl ApplicationAccess<'_> {
                     .is_some_and(|connection| connection.own)
             {
                 return true;
-            } else if is_denial {
+            } else if is_denial(&refusal.series) {
                 // The ACLs allow it by now.
                 return false;
             }
@@ -373,6 +350,33 @@ impl ApplicationAccess<'_> {
             newcomer.is_none()
         });
         added.into_values().collect()
+    }
+}
+
+fn is_denial(series: &RequestRefusal) -> bool {
+    series.injected_by.is_none() && series.error.ends_with("AUTHORIZATION_FAILED")
+}
+
+/// Whether a detector's problem is the cause of a refusal, which then needs no problem of its own.
+fn explains(problem: &DiagnosedProblem, refusal: &LastingRefusal<'_>) -> bool {
+    let series = &refusal.series;
+    let is_of_client = || {
+        let mut connections = refusal.connections.iter();
+        connections.any(|connection| is_about(problem, connection))
+    };
+    let is_of_topic = || {
+        problem.subject.topics().any(|topic| {
+            Some(topic) == series.topic.as_deref()
+                || topic.starts_with("__") && series.error.contains("COORDINATOR")
+        })
+    };
+    let is_outage = series.injected_by.is_none() && series.kind >= RefusalKind::Retriable;
+
+    match &*problem.kind {
+        DENIED => is_denial(series) && is_of_client(),
+        ISOLATED_LEADER => series.is_replication_timeout() && is_of_client() && is_of_topic(),
+        OFFLINE_PARTITIONS | UNDER_MIN_ISR => is_outage && is_of_topic(),
+        _ => false,
     }
 }
 

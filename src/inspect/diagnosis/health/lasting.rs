@@ -9,13 +9,14 @@ use super::{
 use crate::flow::FlowDirection;
 use crate::problems::search::AFTER_EXIT_MS;
 use crate::problems::{
-    DiagnosedProblem, IDLE_MEMBER, OPEN_TRANSACTION, ProblemLink, REBALANCE_LOOP, REBALANCE_WAITS,
-    SKIPPED_RECORDS, SLOW_PROCESSING,
+    DiagnosedProblem, IDLE_MEMBER, ISOLATED_LEADER, OPEN_TRANSACTION, ProblemLink, REBALANCE_LOOP,
+    REBALANCE_WAITS, SKIPPED_RECORDS, SLOW_PROCESSING,
 };
 
 /// No restart wipes out the evidence of these kinds, so their cause is gone when they are no longer found.
 const NEVER_HELD: &[&str] = &[
     IDLE_MEMBER,
+    ISOLATED_LEADER,
     OPEN_TRANSACTION,
     super::paused::PAUSED_PROGRAM,
     REBALANCE_LOOP,

@@ -7,14 +7,16 @@ use klar_model::{Requester, WaitReason};
 
 use super::ProgressStep::{GetAcknowledged, ReachLeader};
 use super::StepOutcome::{Blocked, Passed, Pending, Slow};
-use super::access::{ClientAccess, blocked_by};
+use super::access::{ClientAccess, blocked_by, is_about};
 use super::partitions::RECENT_MS;
 use super::refusals::is_consumer;
 use super::{HealthState, StepReport, TopicProgress};
 use crate::AvailabilityCheck;
 use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin_client};
 use crate::problems::search::{ProblemSearch, SETTLING_MS, is_closed_by_client};
-use crate::problems::{DiagnosedProblem, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR};
+use crate::problems::{
+    DiagnosedProblem, ISOLATED_LEADER, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR,
+};
 
 /// Adds the entries of all producers, and one for each held-up application that no other entry shows as such.
 pub(super) fn add_progress(
@@ -144,6 +146,7 @@ impl<'a> ProducerSteps<'a> {
         steps.push(refused(ReachLeader).unwrap_or_else(|| self.leader_step(index, topic)));
         steps.push(
             refused(GetAcknowledged)
+                .or_else(|| self.isolated_leader_step(index, topic))
                 .unwrap_or_else(|| self.acknowledgement_step(index, topic, edge)),
         );
 
@@ -238,6 +241,22 @@ impl<'a> ProducerSteps<'a> {
             None => StepReport::new(ReachLeader, Pending, "Waits for a leader", detail),
         };
         (report, label.to_owned())
+    }
+
+    /// The step and its label, if the application's writes stay on an isolated leader.
+    fn isolated_leader_step(&self, index: usize, topic: &str) -> Option<(StepReport, String)> {
+        let connections = &self.access.applications[index].connections;
+        let problem = self.problems.iter().find(|problem| {
+            problem.kind == ISOLATED_LEADER
+                && problem.subject.topic.as_deref() == Some(topic)
+                && connections
+                    .iter()
+                    .any(|connection| is_about(problem, connection))
+        })?;
+
+        let title = "Its writes are not acknowledged";
+        let report = blocked_by(self.search, problem, GetAcknowledged, title, "");
+        Some((report, problem.label.clone()))
     }
 
     fn acknowledgement_step(

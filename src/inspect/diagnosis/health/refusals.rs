@@ -186,8 +186,9 @@ impl<'a> LastingRefusal<'a> {
         }
 
         let lasts = |refusal: &LastingRefusal<'_>| {
-            refusal.lasts(search, refusal.has_succeeded_since(connections))
-                && !is_outdated(search, &refusal.series)
+            let has_succeeded = refusal.has_succeeded_since(connections);
+            refusal.lasts(search, has_succeeded)
+                && !is_outdated(search, &refusal.series, has_succeeded)
         };
         merged.into_values().filter(lasts).collect()
     }
@@ -328,6 +329,16 @@ impl<'a> LastingRefusal<'a> {
         (&series.error, series.topic.as_deref())
     }
 
+    fn fix(&self, client: AdvisedClient) -> String {
+        match self.connections.last() {
+            Some(refused) if self.series.is_replication_timeout() => format!(
+                "Broker {} waited in vain for its followers. Check that they are running, and that its links are neither cut nor delayed.",
+                refused.broker
+            ),
+            _ => refusal_fix(&self.series, client),
+        }
+    }
+
     pub fn to_problem(
         &self,
         search: &ProblemSearch<'_>,
@@ -355,10 +366,7 @@ impl<'a> LastingRefusal<'a> {
         } else if runs.any(|run| follows_pause(run, &self.series)) {
             (format!("{symptom}: {explanation}"), pause_fix(client))
         } else {
-            (
-                format!("{symptom}: {explanation}"),
-                refusal_fix(&self.series, client),
-            )
+            (format!("{symptom}: {explanation}"), self.fix(client))
         };
 
         let mut subject = client_subject(&self.connections, topic);
@@ -401,7 +409,7 @@ pub(super) fn is_consumer(connection: &ConnectionSnapshot) -> bool {
 }
 
 /// Whether the cluster has changed so that the refusal says nothing about the next request.
-fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
+fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal, has_succeeded: bool) -> bool {
     let snapshot = search.snapshot;
     let topic = series.topic.as_deref().map(|name| snapshot.topic(name));
     let events_since = |since: Time| {
@@ -420,14 +428,16 @@ fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal) -> bool {
         matches!(event, EventKind::ConfigChanged { topic, key, .. } if Some(topic) == series.topic.as_ref() && names(key))
     });
     let is_rule_removed = |id| snapshot.injections.iter().all(|rule| rule.id != id);
+    // Followers may also be too slow while the partitions are available, so only a success shows that timeouts are over.
+    let ends_with_outage = series.injected_by.is_none()
+        && series.error.starts_with("NOT_ENOUGH_REPLICAS")
+        || series.is_replication_timeout() && has_succeeded;
 
     match topic {
         _ if series.injected_by.map_or(is_reconfigured, is_rule_removed) => true,
         Some(None) if series.is_write() || series.is_read() => true,
         Some(Some(_)) if series.api == "CreateTopics" => true,
-        Some(Some(topic))
-            if series.injected_by.is_none() && series.error.starts_with("NOT_ENOUGH_REPLICAS") =>
-        {
+        Some(Some(topic)) if ends_with_outage => {
             let check = AvailabilityCheck::new(snapshot);
             check
                 .partitions(topic)

@@ -5,11 +5,12 @@
 //! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `retried`, `waiting`, `topics`,
-//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable`, `expiry`, `resources` and `reported`.
-//! `consequences` removes the advice that another problem explains.
+//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable`, `isolated`, `expiry`, `resources` and
+//! `reported`. `consequences` removes the advice that another problem explains.
 
 mod consequences;
 mod expiry;
+mod isolated;
 pub(crate) mod members;
 pub(crate) mod near_name;
 pub(crate) mod partial_reader;
@@ -57,6 +58,10 @@ pub(crate) const EXPELLED_MEMBER: &str = "expelled-member";
 /// standby.
 /// Title: "billing has 1 member without partitions"
 pub(crate) const IDLE_MEMBER: &str = "idle-member";
+/// A producer with `acks=all` still uses a leader that is cut off, so its writes time out. Reconnect the broker that
+/// the problem names.
+/// Title: "shop writes to isolated broker 1"
+pub(crate) const ISOLATED_LEADER: &str = "isolated-leader";
 /// A consumer or producer asks for a topic that does not exist. Correct the name, or create the topic.
 /// Title: "billing waits for a missing topic"
 pub(crate) const MISSING_TOPIC: &str = "missing-topic";
@@ -130,6 +135,7 @@ pub(crate) fn detect(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
     let diagnoses = search.snapshot.diagnosed_connections(search.now);
     let mut problems = Vec::new();
     unavailable::find(search, &mut problems);
+    isolated::find(search, &mut problems);
     stuck::find(search, &mut problems);
     retried::find(search, &mut problems);
     waiting::find(search, &mut problems);
