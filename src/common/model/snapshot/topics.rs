@@ -131,6 +131,24 @@ pub struct ReplicaSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub leader_appends: Option<LeaderAppends>,
+    /// Older recordings and a remote cluster do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub log_problem: Option<Arc<LogProblem>>,
+}
+
+/// What is wrong with the files of a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[doc(hidden)]
+pub enum LogProblem {
+    /// The first range of offsets that cannot be read. The rest of the log is served.
+    Damaged {
+        offsets: Range<Offset>,
+        cause: String,
+    },
+    /// The log cannot be opened, written or synced.
+    Unusable { cause: String },
 }
 
 /// What a replica appended during its latest time as the leader. Truncating the log does not change it.
@@ -249,6 +267,7 @@ impl ReplicaSnapshot {
             state: ReplicaState::Unknown,
             is_stale_leader: false,
             leader_appends: None,
+            log_problem: None,
         }
     }
 }

@@ -1,14 +1,16 @@
 //! Snapshots of a broker's replicas and, where it leads, of their followers.
 
+use std::sync::Arc;
+
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    DetailLevel, EPOCHS_SHOWN, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot,
+    DetailLevel, EPOCHS_SHOWN, LogProblem, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot,
     ReplicaSnapshot, ReplicaState, SegmentSnapshot,
 };
 use klar_replica::{FollowerStatus, PartitionLeader};
 use klar_state::metadata::{LeaderRecovery, PartitionImage};
-use klar_storage::{Log, SegmentState};
+use klar_storage::{Log, LogFault, SegmentState};
 
 use crate::replicas::partition::{HostedPartition, PartitionRole};
 
@@ -138,6 +140,7 @@ fn snapshot_own_replica(
         leader_epoch: partition.leader_epoch,
         in_maximal_isr: partition.role.is_leader(),
         leader_appends: partition.leader_appends,
+        log_problem: log_problem(partition).map(Arc::new),
         ..ReplicaSnapshot::unknown(me)
     };
     let Some(log) = &partition.log else {
@@ -159,6 +162,26 @@ fn snapshot_own_replica(
         },
         ..base
     }
+}
+
+fn log_problem(partition: &HostedPartition) -> Option<LogProblem> {
+    let Some(log) = &partition.log else {
+        let cause = partition.open_error.clone()?;
+        return Some(LogProblem::Unusable { cause });
+    };
+    let description = log.problem_description()?;
+
+    // A segment keeps its damaged ranges after their records have been deleted, and the description names those too.
+    let damages = log.damaged_ranges();
+    if damages.is_empty() || log.fault() == Some(LogFault::SyncFailed) {
+        return Some(LogProblem::Unusable { cause: description });
+    }
+    let mut damages = damages.into_iter();
+    let damage = damages.find(|damage| damage.below > log.log_start())?;
+    Some(LogProblem::Damaged {
+        offsets: damage.from..damage.below,
+        cause: damage.cause,
+    })
 }
 
 /// What a leader knows of a follower beyond the follower's own report.

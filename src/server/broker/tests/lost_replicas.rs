@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_model::{Durability, EventKind};
+use klar_model::{Durability, EventKind, LogProblem};
 use klar_storage::Disk as _;
 
 use crate::cluster::TestCluster;
@@ -86,6 +86,12 @@ fn a_damaged_leader_serves_the_rest_until_another_has_the_records_and_then_fetch
     cluster.pass_ms(2_000);
     assert_eq!(cluster.leader(asked, "orders"), Some(rotten), "nobody else");
     assert_eq!(rebuilt(&cluster, rotten), None);
+    let topic = cluster.topic(rotten);
+    let problem = &topic.partitions[0].replica(rotten).unwrap().log_problem;
+    assert!(
+        matches!(problem.as_deref(), Some(LogProblem::Damaged { offsets, .. }) if offsets.start == Offset(0)),
+        "{problem:?}"
+    );
 
     cluster.start(whole);
     cluster.wait_for("who has the records leads", |cluster| {
