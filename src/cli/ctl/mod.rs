@@ -50,7 +50,7 @@ pub enum CtlCommand {
     Snapshot,
     /// Serve a window on standard input and output, for `klar attach -- COMMAND`
     Stream,
-    /// Fail if a broker has crashed, its disk is full or its directory was deleted
+    /// Fail if a broker has crashed, its disk is full, its directory was deleted, or a log is damaged or unusable
     Health,
     /// Print the brokers, the state of each application, what programs have just done, the active faults and the problems
     Status,

@@ -92,6 +92,13 @@ impl RequestRefusal {
         self.injected_by.is_none() && self.api == "Produce" && self.error == "REQUEST_TIMED_OUT"
     }
 
+    /// Whether the broker's files are the cause. Only a corrupt batch that a client sends is the client's fault.
+    #[doc(hidden)]
+    pub fn is_storage_error(&self) -> bool {
+        let is_damage = self.error == "CORRUPT_MESSAGE" && !self.is_write();
+        self.injected_by.is_none() && (is_damage || self.error == "KAFKA_STORAGE_ERROR")
+    }
+
     pub fn is_read(&self) -> bool {
         matches!(&*self.api, "Fetch" | "ShareFetch")
     }

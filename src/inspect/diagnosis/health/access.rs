@@ -13,8 +13,8 @@ use crate::AvailabilityCheck;
 use crate::flow::{ClientPlace, FlowDirection, FlowGraph, chosen_name, place_of};
 use crate::problems::search::{ProblemSearch, client_name};
 use crate::problems::{
-    DENIED, DiagnosedProblem, ISOLATED_LEADER, OFFLINE_PARTITIONS, ProblemSeverity, REJECTED,
-    UNDER_MIN_ISR, UNREACHABLE_BROKERS,
+    DAMAGED_LOG, DENIED, DiagnosedProblem, ISOLATED_LEADER, OFFLINE_PARTITIONS, ProblemSeverity,
+    REJECTED, UNDER_MIN_ISR, UNREACHABLE_BROKERS, UNUSABLE_LOG, UNWRITABLE_DISK,
 };
 use crate::stranded::serving_stale_leader;
 
@@ -375,7 +375,10 @@ fn explains(problem: &DiagnosedProblem, refusal: &LastingRefusal<'_>) -> bool {
     match &*problem.kind {
         DENIED => is_denial(series) && is_of_client(),
         ISOLATED_LEADER => series.is_replication_timeout() && is_of_client() && is_of_topic(),
-        OFFLINE_PARTITIONS | UNDER_MIN_ISR => is_outage && is_of_topic(),
+        OFFLINE_PARTITIONS | UNDER_MIN_ISR | UNUSABLE_LOG => is_outage && is_of_topic(),
+        DAMAGED_LOG => series.is_storage_error() && !series.is_write() && is_of_topic(),
+        // Coordinators and the controller fail too, with errors that name no existing topic.
+        UNWRITABLE_DISK => is_outage && !series.is_read(),
         _ => false,
     }
 }

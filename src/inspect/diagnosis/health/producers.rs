@@ -16,6 +16,7 @@ use crate::flow::{FlowDirection, FlowEdge, FlowGraph, is_admin_client};
 use crate::problems::search::{ProblemSearch, SETTLING_MS, is_closed_by_client};
 use crate::problems::{
     DiagnosedProblem, ISOLATED_LEADER, MISSING_TOPIC, OFFLINE_PARTITIONS, UNDER_MIN_ISR,
+    UNWRITABLE_DISK,
 };
 
 /// Adds the entries of all producers, and one for each held-up application that no other entry shows as such.
@@ -282,7 +283,8 @@ impl<'a> ProducerSteps<'a> {
             // A write that was appended just before the ISR shrank gets no error until it times out.
             let (title, label) = ("Waits for the replicas", "waits for replicas");
             let cause = self.problems.iter().find(|problem| {
-                problem.kind == UNDER_MIN_ISR && problem.subject.topics().any(|name| name == topic)
+                [UNDER_MIN_ISR, UNWRITABLE_DISK].contains(&&*problem.kind)
+                    && problem.subject.topics().any(|name| name == topic)
             });
             return match cause {
                 Some(cause) => (

@@ -74,6 +74,9 @@ pub(crate) fn refusal_fix(refusal: &RequestRefusal, client: AdvisedClient) -> St
     match REMEDIES.iter().find(|(errors, ..)| is_listed(errors)) {
         Some((_, advice, Some(setting))) => client.remedy(advice, *setting),
         Some((_, advice, None)) => format!("{advice}."),
+        None if refusal.is_storage_error() => {
+            "The client is not at fault: a broker could not read or write its files. `klar ctl events` names the cause, and `klar ctl health` says whether it lasts.".to_owned()
+        }
         None if matches!(refusal.kind, RefusalKind::Retriable | RefusalKind::Transitional) => {
             "Check that the brokers are running and in sync. If they are, restart the client.".to_owned()
         }
@@ -428,10 +431,12 @@ fn is_outdated(search: &ProblemSearch<'_>, series: &RequestRefusal, has_succeede
         matches!(event, EventKind::ConfigChanged { topic, key, .. } if Some(topic) == series.topic.as_ref() && names(key))
     });
     let is_rule_removed = |id| snapshot.injections.iter().all(|rule| rule.id != id);
-    // Followers may also be too slow while the partitions are available, so only a success shows that timeouts are over.
+    // Followers and disks can also fail while the partitions look available, so only a success shows that this is over.
+    let is_failed_write =
+        series.is_replication_timeout() || series.is_write() && series.is_storage_error();
     let ends_with_outage = series.injected_by.is_none()
         && series.error.starts_with("NOT_ENOUGH_REPLICAS")
-        || series.is_replication_timeout() && has_succeeded;
+        || is_failed_write && has_succeeded;
 
     match topic {
         _ if series.injected_by.map_or(is_reconfigured, is_rule_removed) => true,

@@ -5,7 +5,7 @@
 //! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `retried`, `waiting`, `topics`,
-//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable`, `isolated`, `expiry`, `resources` and
+//! `members`, `skipped`, `uncommitted`, `unusual_reading`, `unavailable`, `isolated`, `storage`, `expiry`, `resources` and
 //! `reported`. `consequences` removes the advice that another problem explains.
 
 mod consequences;
@@ -20,6 +20,7 @@ mod resources;
 pub(crate) mod retried;
 pub(crate) mod search;
 mod skipped;
+mod storage;
 pub(crate) mod stuck;
 pub(crate) mod suspects;
 #[cfg(test)]
@@ -47,6 +48,10 @@ use crate::health::HealthReport;
 /// replaces the first.
 /// Title: "billing no longer reads orders"
 pub(crate) const ABANDONED_TOPIC: &str = "abandoned-topic";
+/// Some records of a log cannot be read, and no other replica is in sync. Bring back a broker with an intact replica.
+/// Without one, move the groups past the damage, or empty the topic.
+/// Title: "The log of orders-0 is damaged"
+pub(crate) const DAMAGED_LOG: &str = "damaged-log";
 /// The ACLs forbid a request. Add an ACL that allows it, or delete the one that denies it.
 /// Title: "shop is denied access"
 pub(crate) const DENIED: &str = "denied";
@@ -109,6 +114,13 @@ pub(crate) const UNDER_MIN_ISR: &str = "under-min-isr";
 /// reach.
 /// Title: "billing does not reach the brokers" or "… may not reach the brokers"
 pub(crate) const UNREACHABLE_BROKERS: &str = "unreachable-brokers";
+/// A broker cannot open, write or sync a log. Repair what the quoted error names, and restart the broker.
+/// Title: "Broker 1 cannot use its log of orders-0"
+pub(crate) const UNUSABLE_LOG: &str = "unusable-log";
+/// The disk is full, or a broker's directory was deleted. Free up space or delete topics, and writes resume. After a
+/// deletion, restart klar.
+/// Title: "Broker 1 is unable to write"
+pub(crate) const UNWRITABLE_DISK: &str = "unwritable-disk";
 
 /// Something opened a connection and sent nothing. Ignore it if it is a port check.
 /// Title: "… sent no request"
@@ -134,6 +146,8 @@ pub enum DiagnosisScope {
 pub(crate) fn detect(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
     let diagnoses = search.snapshot.diagnosed_connections(search.now);
     let mut problems = Vec::new();
+    // A refusal gets the first problem that explains it, and broken files also make partitions unavailable.
+    storage::find(search, &mut problems);
     unavailable::find(search, &mut problems);
     isolated::find(search, &mut problems);
     stuck::find(search, &mut problems);
@@ -162,6 +176,16 @@ pub(crate) fn finish_list(problems: &mut Vec<DiagnosedProblem>) {
 /// Every problem that the snapshot shows at this cluster time, the most severe first.
 pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<DiagnosedProblem> {
     HealthReport::of(snapshot, now, DiagnosisScope::External).problems
+}
+
+/// The problems of klar's own files alone, for a health check that ignores clients.
+#[doc(hidden)]
+pub fn find_storage_problems(snapshot: &ClusterSnapshot) -> Vec<DiagnosedProblem> {
+    let search = ProblemSearch::new(snapshot, snapshot.time, DiagnosisScope::External);
+    let mut problems = Vec::new();
+    storage::find(&search, &mut problems);
+    finish_list(&mut problems);
+    problems
 }
 
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the

@@ -19,6 +19,7 @@ mod refusals;
 mod run_hints;
 mod runs;
 mod services;
+mod storage;
 mod summary;
 
 use std::sync::Arc;
