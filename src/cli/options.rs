@@ -186,13 +186,18 @@ impl GlobalOptions {
         } else {
             Some(self.directory()?)
         };
-        let default_durability = ClusterConfig::default_durability(data_dir.as_deref());
+        let defaults = match data_dir {
+            Some(_) => ClusterConfig::default(),
+            None => ClusterConfig::temporary(),
+        };
         let config = ClusterConfig {
             data_dir,
             listen: self.listen,
             port: self.port.unwrap_or(DEFAULT_PORT),
             brokers: self.brokers.max(file.brokers).or(one),
-            durability: self.durability.map_or(default_durability, Durability::from),
+            durability: self
+                .durability
+                .map_or(defaults.durability, Durability::from),
             settings: settings.chain(strict).collect(),
             stay_after_crash: false,
         };
@@ -319,8 +324,6 @@ mod tests {
             };
             assert_eq!(options.start_request().unwrap().config.durability, expected);
         }
-        assert_eq!(ClusterConfig::in_dir("kept").durability, Durability::Batch);
-        assert_eq!(ClusterConfig::default().durability, Durability::Os);
     }
 
     #[test]

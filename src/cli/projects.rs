@@ -450,7 +450,7 @@ mod tests {
         let config = ClusterConfig {
             data_dir: Some(dir.path().join("shop")),
             brokers: Some(1),
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         };
         let group_of = |cluster: &Cluster| cluster.snapshot().unwrap().group("g").cloned();
         let cluster = Cluster::start(config.clone()).unwrap();

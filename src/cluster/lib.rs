@@ -52,7 +52,7 @@ mod waiters;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -73,7 +73,7 @@ pub use start::StartError;
 /// The configuration of a cluster to start.
 #[derive(Clone)]
 pub struct ClusterConfig {
-    /// Where data is stored: see [`ClusterConfig::in_dir`]. With `None`, all data is discarded when the cluster stops.
+    /// Where data is stored. With `None`, all data is discarded when the cluster stops.
     pub data_dir: Option<PathBuf>,
     pub listen: IpAddr,
     /// The first broker's port; further brokers take the ports after it. 0 means any free port. If the port is in use,
@@ -82,7 +82,7 @@ pub struct ClusterConfig {
     /// The number of brokers. `None` means as many as the data directory was used with; there are never fewer than
     /// that.
     pub brokers: Option<u32>,
-    /// [`ClusterConfig::in_dir`] chooses `Batch`. [`ClusterConfig::default`] has `Os`, because its data is discarded.
+    /// The default is `Batch`, which survives a power cut.
     pub durability: Durability,
     /// Broker configs under Kafka's names. Listeners configured here take precedence over `listen` and `port`.
     pub settings: Vec<(String, String)>,
@@ -91,23 +91,12 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Like [`ClusterConfig::default`], but the data stays in this directory, and is synced before it is acknowledged.
-    pub fn in_dir(data_dir: impl Into<PathBuf>) -> ClusterConfig {
-        let data_dir: PathBuf = data_dir.into();
+    /// Like [`ClusterConfig::default`], but acknowledgements do not wait for the disk, because nobody opens a temporary
+    /// directory again after a power cut.
+    pub fn temporary() -> ClusterConfig {
         ClusterConfig {
-            durability: ClusterConfig::default_durability(Some(data_dir.as_path())),
-            data_dir: Some(data_dir),
+            durability: Durability::Os,
             ..ClusterConfig::default()
-        }
-    }
-
-    /// The durability of a cluster whose user asks for none. A temporary directory is not opened again after a power
-    /// cut, so its acknowledgements need not wait for the disk.
-    #[doc(hidden)]
-    pub fn default_durability(data_dir: Option<&Path>) -> Durability {
-        match data_dir {
-            Some(_) => Durability::Batch,
-            None => Durability::Os,
         }
     }
 }
@@ -136,7 +125,7 @@ impl Default for ClusterConfig {
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
             brokers: None,
-            durability: ClusterConfig::default_durability(None),
+            durability: Durability::Batch,
             settings: Vec::new(),
             stay_after_crash: false,
         }

@@ -53,7 +53,7 @@ fn klars_own_cluster_leaves_the_default_directory_to_another_klar() {
     let config = ClusterConfig {
         data_dir: Some(dir.clone()),
         brokers: Some(1),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     let _other = Cluster::start(config).unwrap();
     let ports = fs::read(dir.join("ports")).unwrap();

@@ -33,7 +33,7 @@ impl LiveCluster {
             brokers: Some(1),
             durability,
             settings: steady_settings(),
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());

@@ -63,7 +63,7 @@ fn start_klar(dir: &TempDir, ports: &PortBlock) -> Cluster {
         port: ports.ports().next().unwrap(),
         brokers: Some(3),
         settings: settings.into_iter().collect(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }

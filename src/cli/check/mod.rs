@@ -383,7 +383,7 @@ fn start_cluster(options: &GlobalOptions, file: &StartFile) -> Result<Cluster, C
         brokers: file.brokers.max(Some(MIN_BROKERS)),
         durability: Durability::Memory,
         settings: settings.into_iter().collect(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     });
     let cluster = cluster.map_err(|error| CheckError::new(error.to_string()))?;
     // On any other port, the program would be talking to whatever holds this one.

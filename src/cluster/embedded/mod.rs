@@ -70,7 +70,7 @@ impl Cluster {
         Ok(Cluster::start(ClusterConfig {
             brokers: Some(count),
             durability: Durability::Memory,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })?)
     }
 

@@ -10,7 +10,7 @@ fn config(settings: &[(&str, &str)]) -> ClusterConfig {
         settings: settings
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
             .collect(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     }
 }
 

@@ -68,7 +68,7 @@ fn rows_are_marked_after_a_restart_in_both_directions() {
             data_dir: Some(dir.path().into()),
             brokers: Some(1),
             settings: klar_testing::steady_settings(),
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         };
         Cluster::start(config)
             .unwrap()

@@ -27,7 +27,7 @@ fn open(dir: Option<&std::path::Path>) -> Cluster {
         data_dir: dir.map(Into::into),
         brokers: Some(1),
         settings: klar_testing::steady_settings(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     Cluster::start(config).unwrap()
 }

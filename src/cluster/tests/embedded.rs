@@ -161,11 +161,11 @@ fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterE
         port: ports[0].first,
         brokers: Some(2),
         durability: klar_model::Durability::Memory,
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     })?;
     let files = Cluster::start(ClusterConfig {
         port: ports[1].first,
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     })?;
     // Paused time does not delay the shutdown.
     files.run(Command::PauseTime)?;
@@ -230,7 +230,10 @@ fn committed(group: &str) -> Command {
 fn resets_in_a_row() -> Result<(), ClusterError> {
     let rounds = std::env::var("KLAR_RESETS").ok();
     let rounds: u32 = rounds.and_then(|n| n.parse().ok()).unwrap_or(100);
-    let config = [("memory", None), ("files", Some(ClusterConfig::default()))];
+    let config = [
+        ("memory", None),
+        ("files", Some(ClusterConfig::temporary())),
+    ];
     for (name, config) in config {
         let before = resident_kib();
         let begun = Instant::now();

@@ -202,7 +202,7 @@ fn a_lesson_changes_only_the_acls_of_its_topic() {
 }
 
 pub(crate) fn config_for(file: &str) -> ClusterConfig {
-    let mut config = ClusterConfig::default();
+    let mut config = ClusterConfig::temporary();
     if WITH_FAILOVER.contains(&file) {
         // Sessions are extended while a broker's thread is stalled. In memory, no sync can delay a broker either.
         config.durability = Durability::Memory;

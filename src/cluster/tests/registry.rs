@@ -141,7 +141,7 @@ fn a_write_that_was_stored_but_not_acknowledged_keeps_its_id() -> Result<(), Clu
 
 #[test]
 fn ids_stay_used_after_deletion_compaction_and_a_power_cut() -> Result<(), ClusterError> {
-    let cluster = Cluster::start(ClusterConfig::default())?;
+    let cluster = Cluster::start(ClusterConfig::temporary())?;
     let url = cluster.start_registry()?;
     assert_eq!((register(&url, "kept"), register(&url, "gone")), (1, 2));
     fetch(&url, "DELETE /subjects/gone");

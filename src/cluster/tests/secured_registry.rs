@@ -46,7 +46,7 @@ fn start_with_rules(protocol: &str, mechanisms: &str, client_auth: &str, rules: 
     Cluster::start(ClusterConfig {
         brokers: Some(1),
         settings,
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     })
     .unwrap()
 }

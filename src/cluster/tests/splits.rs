@@ -100,7 +100,7 @@ fn own_clients_leave_a_leader_that_is_cut_off() -> Result<(), ClusterError> {
         let config = ClusterConfig {
             brokers: Some(3),
             durability: Durability::Memory,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         };
         let cluster = Cluster::start(config)?.with_time_limit(TIMEOUT);
         start_clients(&cluster, 3)?;

@@ -10,7 +10,7 @@ pub fn steady_cluster(brokers: u32) -> Cluster {
         brokers: Some(brokers),
         durability: Durability::Memory,
         settings: steady_settings(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }

@@ -171,7 +171,7 @@ fn config(brokers: u32) -> ClusterConfig {
         settings: settings
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     }
 }
 

@@ -41,7 +41,7 @@ fn running(protocol: MemberProtocol, commit: CommitWhen) -> Cluster {
         brokers: Some(1),
         durability: Durability::Memory,
         settings: settings.into(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     let cluster = Cluster::start(config)
         .unwrap()

@@ -16,7 +16,7 @@ fn start_cluster() -> Cluster {
         brokers: Some(1),
         durability: Durability::Memory,
         settings: settings.into(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     let cluster = Cluster::start(config).unwrap();
     cluster.create_topic("jobs", 1).unwrap();

@@ -113,7 +113,7 @@ fn run_row(way: WriteWay) {
         brokers: Some(3),
         durability: Durability::Memory,
         settings: Vec::from(settings.map(|(name, value)| (name.to_owned(), value.to_owned()))),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     let cluster = Arc::new(Cluster::start(config).unwrap().with_time_limit(TIMEOUT));
     way.fill_source(&cluster);

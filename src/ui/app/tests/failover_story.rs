@@ -68,7 +68,7 @@ impl LiveWindow {
             brokers: Some(brokers),
             durability: Durability::Memory,
             settings,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })
     }
 

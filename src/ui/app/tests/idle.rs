@@ -48,7 +48,7 @@ impl Desktop {
             brokers: Some(brokers),
             durability: Durability::Os,
             stay_after_crash: true,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })
         .unwrap();
         let ctx = egui::Context::default();

@@ -534,7 +534,7 @@ fn closing_the_window_cleans_up_its_lesson() {
     let mut stage = LiveWindow::on(ClusterConfig {
         data_dir: Some(dir.path().to_owned()),
         settings: klar_testing::steady_settings(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     });
     state(&mut stage.window).go_to(ViewKey::Start);
     stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());

@@ -467,7 +467,7 @@ fn open_cluster_with(settings: Vec<(String, String)>) -> LiveWindow {
     let mut live = LiveWindow::on(ClusterConfig {
         port: 9092,
         settings,
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     });
     live.wait_until("three brokers", |snapshot| {
         snapshot.brokers.iter().all(|one| one.is_in_use())

@@ -293,7 +293,7 @@ fn different_keys_look_different_in_the_table() {
         brokers: Some(1),
         durability: Durability::Memory,
         settings: klar_testing::steady_settings(),
-        ..klar_cluster::ClusterConfig::default()
+        ..klar_cluster::ClusterConfig::temporary()
     });
     let cluster = cluster.unwrap().with_time_limit(klar_testing::TIMEOUT);
     cluster.create_topic("keys", 1).unwrap();

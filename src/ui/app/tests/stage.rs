@@ -75,7 +75,7 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
 fn steady_config() -> ClusterConfig {
     ClusterConfig {
         settings: steady_settings(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     }
 }
 
@@ -108,7 +108,7 @@ impl LessonTaker {
     fn with_failover(lesson: &str) -> LessonTaker {
         let config = ClusterConfig {
             durability: Durability::Memory,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         };
         LessonTaker::with_config(lesson, config)
     }
@@ -738,7 +738,7 @@ fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
 
 /// A window at the first answer of a lesson.
 pub fn at_first_answer(lesson: &str) -> LiveWindow {
-    let mut learner = LessonTaker::with_config(lesson, ClusterConfig::default());
+    let mut learner = LessonTaker::with_config(lesson, ClusterConfig::temporary());
     learner.take_step();
     learner.live
 }
@@ -752,7 +752,7 @@ fn every_step_of_every_lesson() {
         if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
             continue;
         }
-        let mut learner = LessonTaker::with_config(&number, ClusterConfig::default());
+        let mut learner = LessonTaker::with_config(&number, ClusterConfig::temporary());
         learner.is_alone = true;
         learner.take_step();
         while !learner.active().is_last_step() {

@@ -289,7 +289,7 @@ fn kept_in(dir: &std::path::Path) -> ClusterConfig {
         data_dir: Some(dir.to_owned()),
         brokers: Some(1),
         settings: klar_testing::steady_settings(),
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     }
 }
 

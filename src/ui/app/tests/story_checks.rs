@@ -45,7 +45,7 @@ pub fn start_cluster(short_timeouts: &[&str]) -> Cluster {
         brokers: Some(3),
         durability: Durability::Memory,
         settings,
-        ..ClusterConfig::default()
+        ..ClusterConfig::temporary()
     };
     Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }

@@ -142,7 +142,7 @@ impl CheckedWindow {
             brokers: Some(3),
             durability: Durability::Os,
             settings,
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());

@@ -48,7 +48,7 @@ impl InputSession {
         let cluster = Cluster::start(ClusterConfig {
             durability: Durability::Memory,
             settings: steady_settings(),
-            ..ClusterConfig::default()
+            ..ClusterConfig::temporary()
         })
         .unwrap();
         populate(&PinnedSource::on_cluster(&cluster), seed);
