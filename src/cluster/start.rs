@@ -229,6 +229,9 @@ fn start_brokers(
     let (reports, queued_reports) = mpsc::channel(REPORT_QUEUE_CAPACITY);
     let (background_sender, background_results) = mpsc::channel(BACKGROUND_QUEUE_CAPACITY);
     let mut brokers = BrokerSupervisor::new(shared_config, reports, background_sender);
+    brokers
+        .restore_all_metadata()
+        .map_err(|error| StartError::Broker(error.to_string()))?;
     let listeners = add_brokers(&mut brokers, roster, opened);
     let views = brokers.views();
     let facts = ClusterFacts {

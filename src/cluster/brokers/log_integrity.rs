@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use klar_base::ids::BrokerId;
 use klar_model::{Durability, EventKind};
-use klar_storage::BrokerDir;
 
 use super::data_loss::DataLoss;
 use super::{BrokerSupervisor, SharedBrokerConfig, StartupEvents};
@@ -31,27 +30,15 @@ pub(super) struct LogIntegrity {
 impl LogIntegrity {
     /// Call it before any broker starts.
     pub fn load(config: &SharedBrokerConfig) -> LogIntegrity {
-        let has_dir = |id: &BrokerId| config.dir.join(BrokerDir::name_for(*id)).exists();
-        let has_all_dirs = config.roster.brokers.iter().all(has_dir);
         let path = config.dir.join(LAST_RUN_FILE);
-        LogIntegrity::open(
-            path,
-            config.durability,
-            klar_os::boot_id().as_deref(),
-            has_all_dirs,
-        )
+        LogIntegrity::open(path, config.durability, klar_os::boot_id().as_deref())
     }
 
-    fn open(
-        path: PathBuf,
-        durability: Durability,
-        boot_id: Option<&str>,
-        has_all_dirs: bool,
-    ) -> LogIntegrity {
+    fn open(path: PathBuf, durability: Durability, boot_id: Option<&str>) -> LogIntegrity {
         let saved = klar_os::read_regular(&path, MAX_FILE_BYTES).unwrap_or_default();
         let saved = String::from_utf8(saved).unwrap_or_default();
         let this_boot = boot_id.map(|id| format!("1 os {id}\n"));
-        let is_intact = has_all_dirs && (saved == SYNCED_RUN || this_boot.as_ref() == Some(&saved));
+        let is_intact = saved == SYNCED_RUN || this_boot.as_ref() == Some(&saved);
 
         let mut integrity = LogIntegrity {
             path,
@@ -84,8 +71,8 @@ impl LogIntegrity {
 
         let this_run = match self.durability {
             Durability::Memory => return,
-            Durability::Batch => SYNCED_RUN,
-            Durability::Os => self.this_boot.as_deref().unwrap_or_default(),
+            Durability::Batch if !klar_os::QUICK_SYNC_LEAVES_DRIVE_CACHE => SYNCED_RUN,
+            Durability::Batch | Durability::Os => self.this_boot.as_deref().unwrap_or_default(),
         };
         let content = if is_intact { this_run } else { "" };
         if content == self.saved {
@@ -124,7 +111,7 @@ impl BrokerSupervisor {
         let has_evidence = startup_events
             .kept
             .iter()
-            .any(|(_, _, kind)| suggests_loss(kind));
+            .any(|(_, _, kind)| suggests_loss(kind, self.members.len()));
         let is_loss_possible = has_evidence
             || startup_events.has_unclean_election()
             || !self.log_integrity.was_intact_at_start;
@@ -138,15 +125,18 @@ impl BrokerSupervisor {
     }
 }
 
-fn suggests_loss(kind: &EventKind) -> bool {
-    matches!(
-        kind,
-        EventKind::LogDamaged { .. }
-            | EventKind::LogTruncated {
-                below_high_watermark: Some(_),
-                ..
-            }
-    )
+fn suggests_loss(kind: &EventKind, brokers: usize) -> bool {
+    match kind {
+        // With several brokers, a cut log matters only if it is elected, and that election is unclean.
+        EventKind::LogRecovered { .. } => brokers == 1,
+        // This includes a directory that no topic owns any more.
+        EventKind::StorageFailed { .. } | EventKind::LogDamaged { .. } => true,
+        EventKind::LogTruncated {
+            below_high_watermark,
+            ..
+        } => below_high_watermark.is_some(),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -160,7 +150,7 @@ mod tests {
         durability: Durability,
         boot_id: Option<&str>,
     ) -> LogIntegrity {
-        LogIntegrity::open(dir.path().join(LAST_RUN_FILE), durability, boot_id, true)
+        LogIntegrity::open(dir.path().join(LAST_RUN_FILE), durability, boot_id)
     }
 
     #[test]
@@ -183,11 +173,12 @@ mod tests {
 
     #[test]
     fn a_loss_is_ruled_out_by_the_same_boot_or_by_synced_acks() {
+        let syncs_fully = !klar_os::QUICK_SYNC_LEAVES_DRIVE_CACHE;
         for (runs, boot_before, boot_now, is_intact) in [
             (&[Os][..], Some("a"), Some("a"), true),
             (&[Os], Some("a"), Some("b"), false),
             (&[Os], None, None, false),
-            (&[Batch], Some("a"), Some("b"), true),
+            (&[Batch], Some("a"), Some("b"), syncs_fully),
             (&[Batch, Os], Some("a"), Some("b"), false),
             (&[Batch, Os], None, None, false),
             (&[Memory], Some("a"), Some("a"), false),

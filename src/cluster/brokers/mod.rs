@@ -13,6 +13,7 @@ mod files;
 pub mod idle_traffic;
 mod log_integrity;
 pub mod member;
+mod metadata_restore;
 pub mod offline_logs;
 pub mod ports;
 mod power_loss;
@@ -493,6 +494,8 @@ impl BrokerSupervisor {
     /// Restarts a stopped broker with its previous directory and ports. `together` is the number of brokers that start
     /// at once, including this one.
     fn relaunch(&mut self, id: BrokerId, together: usize) -> Result<(), Failure> {
+        self.restore_metadata(id)
+            .map_err(|error| start_failure(id, &error.to_string()))?;
         let listeners = self.member(id)?.listen_again();
         let launched = listeners.and_then(|listeners| self.launch(id, listeners, together));
         launched.map_err(|error| start_failure(id, &error.to_string()))

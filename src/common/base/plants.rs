@@ -48,6 +48,8 @@ pub enum PlantedBug {
     // What the controller decides.
     /// Any live replica is elected when the ISR is empty, although no unclean election was requested (E3).
     ElectsUnclean,
+    /// After a restart, leadership passes along as the brokers register, and the last one leads whatever its log has lost (D1).
+    ElectsLastLeader,
     /// A fenced broker stays in the in-sync replicas (E5).
     KeepsFenced,
 

@@ -434,6 +434,13 @@ pub enum EventKind {
         aside: Option<String>,
         cause: String,
     },
+    /// A broker's metadata log was replaced by a copy of another broker's, before it started.
+    MetadataRestored {
+        source: BrokerId,
+        /// Where its own files were moved, if it had any.
+        aside: Option<String>,
+        cause: String,
+    },
     /// A broker wrote a metadata snapshot of everything committed before an offset.
     SnapshotWritten {
         offset: Offset,

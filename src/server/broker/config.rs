@@ -145,7 +145,17 @@ pub enum BrokerOpenError {
     Settings(#[from] InvalidConfigValue),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The log was written by a newer klar or is damaged. It is left untouched.
+    /// No other broker has a copy that could replace the log. It is left untouched.
+    #[error(
+        "the metadata log in {path} cannot be read at offset {offset}: {why}. No other broker has a complete copy, so \
+         restore the data directory from a backup, or move it away to start an empty cluster"
+    )]
+    DamagedMetadata {
+        path: PathBuf,
+        offset: i64,
+        why: String,
+    },
+    /// The log was written by a newer klar. It is left untouched.
     #[error("the metadata log in {path} cannot be read at offset {offset}: {why}")]
     Metadata {
         path: PathBuf,

@@ -343,7 +343,7 @@ impl Broker {
     }
 
     /// Declares whether all brokers are known to have kept their committed records, even after an unclean shutdown.
-    /// The return of a partition's last leader is then not reported as an unclean election.
+    /// The election of a member of a partition's last ISR is then not reported as an unclean election.
     pub fn set_logs_intact(&mut self, are_intact: bool) {
         self.node.are_logs_intact = are_intact;
     }
@@ -357,9 +357,11 @@ impl Broker {
         self.control.unreported = shared;
     }
 
-    /// Declares that this broker starts as one of `brokers` brokers. Call it before any other input.
+    /// Declares that this broker starts as one of `brokers` brokers. If they are several, no other broker may be running.
+    /// Call it before any other input.
     pub fn start_with_cluster(&mut self, brokers: usize) {
-        self.control.start_with_cluster(brokers);
+        let was_clean = self.replicas.open_stats.was_shutdown_clean == Some(true);
+        self.control.start_with_cluster(brokers, was_clean);
     }
 
     /// Begins a controlled shutdown, in which the controller moves this broker's leaderships to others. Finish it with

@@ -97,6 +97,7 @@ pub use config::{
     ConnectionInfo,
 };
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
+pub use control::metadata_restore::ClusterDisks;
 pub use delivery_facts::DeliveryReport;
 pub use event_rate::EventRateLimiter;
 pub use klar_state::group::{

@@ -6,12 +6,15 @@
 
 use std::path::Path;
 
-use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
+use klar_base::METADATA_TOPIC;
+use klar_base::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_model::{ClusterTotals, Durability, EventKind};
 use klar_state::metadata::{BrokerImage, BrokerSettings, MetadataImage, MetadataRecord};
 use klar_state::quorum::{ElectionState, SnapshotId};
-use klar_storage::{BrokerDir, Disk, LastRun, LogConfig, ReservingDisk, StorageError};
+use klar_storage::{
+    BrokerDir, Disk, LastRun, LogConfig, RecoveryReport, ReservingDisk, StorageError,
+};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
@@ -195,6 +198,7 @@ impl Broker {
 
         broker.transactions.recovery = open_epoch_recovery(&mut broker.node, clean);
         report_startup_damage(&mut broker.node, unfinished, found.damaged);
+        report_metadata_cut(&mut broker, recovered);
         join_quorum(&mut broker, now);
         report_broker_started(&mut broker, clean, fresh);
         Ok(broker)
@@ -229,6 +233,18 @@ fn report_startup_damage(
     }
     for (id, why) in damaged {
         node.report_snapshot_damaged(id, why);
+    }
+}
+
+fn report_metadata_cut(broker: &mut Broker, recovered: RecoveryReport) {
+    if recovered.truncated_bytes > 0 {
+        broker.node.emit_event(EventKind::LogRecovered {
+            topic: METADATA_TOPIC.to_owned(),
+            partition: PartitionIndex(0),
+            log_end: broker.control.metadata_log.log().log_end(),
+            cut_bytes: recovered.truncated_bytes,
+            cause: recovered.truncation_cause,
+        });
     }
 }
 

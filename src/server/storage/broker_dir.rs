@@ -24,13 +24,13 @@ use std::path::{Path, PathBuf};
 use klar_base::ids::{BrokerId, Offset};
 
 use super::aux_files::read_file;
-use super::disk::{Disk, SyncMode, replace, temp_path, write_new};
+use super::disk::{Disk, MemoryDisk, SyncMode, replace, temp_path, write_new};
 use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
 use super::format::{self, FieldReader, FormatError, put_text};
 use super::log::{LogOpenMode, LogState};
 use super::offset_index::SegmentSummary;
-use super::retention::DELETED_SUFFIX;
+use super::retention::{DELETED_SUFFIX, delete_dir, set_damaged_aside};
 use super::segment::ignore_if_damaged;
 
 const LOCK_FILE: &str = ".lock";
@@ -239,6 +239,52 @@ impl BrokerDir {
         Ok((broker_dir, last_run))
     }
 
+    /// Copies one log into memory, with the files that say how the last run left it. Opening that copy shows what a start
+    /// would find, and changes no file.
+    pub fn copy_log_to_memory(
+        disk: &mut dyn Disk,
+        root: &Path,
+        broker: BrokerId,
+        log: &str,
+    ) -> Result<MemoryDisk, StorageError> {
+        let dir = root.join(BrokerDir::name_for(broker));
+        let mut copy = MemoryDisk::new();
+
+        // These come first, because a running broker's log only grows beyond them.
+        let is_checkpoint = |name: &str| [RECOVERY_POINTS_FILE, CLEAN_STOP_FILE].contains(&name);
+        copy_files((disk, &dir), (&mut copy, &dir), is_checkpoint)?;
+        let log_dir = dir.join(log);
+        copy_files((disk, &log_dir), (&mut copy, &log_dir), |_| true)?;
+        Ok(copy)
+    }
+
+    /// Replaces a log that is not open by the files in `source_dir`, and returns where its own files were moved. A crash
+    /// leaves the old log, the new one, or none.
+    pub fn replace_log(
+        &mut self,
+        disk: &mut dyn Disk,
+        log: &str,
+        (source, source_dir): (&mut dyn Disk, &Path),
+    ) -> Result<Option<PathBuf>, StorageError> {
+        // Under this name, the next start removes an unfinished copy.
+        let copy = self.dir.join(format!("{log}.copy{DELETED_SUFFIX}"));
+        let mut written = copy_files((source, source_dir), (disk, &copy), |_| true)?;
+        written.push(copy.clone());
+        for path in &written {
+            disk.sync(path).map_err(StorageError::io("sync", path))?;
+        }
+
+        let dir = self.log_dir(log);
+        let aside = set_damaged_aside(disk, &dir, log)?;
+        self.lower_recovery_point(disk, log, Offset::ZERO)?;
+        delete_dir(disk, &dir, log)?;
+        disk.rename(&copy, &dir)
+            .map_err(StorageError::io("rename", &copy))?;
+        disk.sync(&self.dir)
+            .map_err(StorageError::io("sync", &self.dir))?;
+        Ok(aside)
+    }
+
     /// The directory all of the broker's logs are in.
     pub fn path(&self) -> &Path {
         &self.dir
@@ -412,6 +458,35 @@ impl BrokerDir {
         }
         Ok(unfinished)
     }
+}
+
+/// Copies the wanted files of a directory, which may be missing, and returns the paths of the copies.
+fn copy_files(
+    (source, from): (&mut dyn Disk, &Path),
+    (target, to): (&mut dyn Disk, &Path),
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<PathBuf>, StorageError> {
+    let entries = match source.list(from) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(StorageError::io("list", from))?,
+    };
+    target
+        .create_dir_all(to)
+        .map_err(StorageError::io("make", to))?;
+
+    let mut copies = Vec::new();
+    for entry in entries {
+        if !entry.is_dir
+            && is_wanted(&entry.name)
+            && let Some(bytes) = read_file(source, &from.join(&entry.name))?
+        {
+            let path = to.join(&entry.name);
+            write_new(target, &path, &bytes, SyncMode::No)
+                .map_err(StorageError::io("write", &path))?;
+            copies.push(path);
+        }
+    }
+    Ok(copies)
 }
 
 fn encode_recovery_points(points: &BTreeMap<String, Offset>) -> Vec<u8> {

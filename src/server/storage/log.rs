@@ -51,6 +51,8 @@ pub struct Log {
     pub(super) segments: SegmentList,
     /// Damage that lies in no segment: files that are missing.
     pub(super) gaps: Vec<DamagedRange>,
+    /// The start that the checkpoint has, if the segments from there to `log_start` are missing.
+    pub(super) lost_start: Option<Offset>,
     pub(super) epochs: LeaderEpochCache,
     /// The checkpoint on disk may list truncated epochs, or was removed. It must be rewritten before the next append.
     pub(super) epoch_checkpoint_stale: bool,
@@ -135,7 +137,7 @@ pub struct RecoveryReport {
     pub checked_bytes: u64,
     /// Bytes behind the last whole batch that were cut away.
     pub truncated_bytes: u64,
-    /// Why bytes were cut; empty if none were.
+    /// Why the log is shorter than the last run left it; empty if nothing shows that it is.
     pub truncation_cause: String,
     /// Indexes, snapshots and checkpoints that had to be rebuilt.
     pub rebuilt: u32,
@@ -191,6 +193,28 @@ impl Log {
     pub fn log_end(&self) -> Offset {
         let end = self.segments.active().summary.end;
         self.pending_truncation.map_or(end, |cut| cut.min(end))
+    }
+
+    /// The end of the last batch that is not known to be damaged.
+    pub fn readable_end(&self) -> Offset {
+        let mut end = self.log_end();
+        for damage in self.damaged_ranges().iter().rev() {
+            if damage.below >= end {
+                end = end.min(damage.from);
+            }
+        }
+        end
+    }
+
+    /// Where the log began, if its oldest segments are missing and no deletion is recorded. Either somebody removed
+    /// them, or klar did and could not record that. Another replica may still have them.
+    pub fn lost_start(&self) -> Option<Offset> {
+        self.lost_start
+    }
+
+    /// Takes the missing oldest segments for deleted. Call it if no other replica exists.
+    pub fn accept_lost_start(&mut self) {
+        self.lost_start = None;
     }
 
     /// Everything below is synced.
@@ -281,6 +305,10 @@ impl Log {
         }
         if let Some(cause) = &self.write_error {
             return Some(format!("Writes fail: {cause}."));
+        }
+        if let Some(start) = self.lost_start {
+            let last = self.log_start + -1;
+            return Some(format!("Offsets {start} to {last} are missing."));
         }
         let damages = self.damaged_ranges();
         let first = damages.first()?;

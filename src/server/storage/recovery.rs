@@ -8,6 +8,7 @@
 mod segment_loader;
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -47,15 +48,24 @@ impl Log {
         now: WallTime,
         mode: LogOpenMode,
     ) -> Result<(Log, RecoveryReport), StorageError> {
-        disk.create_dir_all(dir)
-            .map_err(StorageError::io("make", dir))?;
-        let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
+        let entries = match disk.list(dir) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            listed => Some(listed.map_err(StorageError::io("list", dir))?),
+        };
+        let is_dir_missing = entries.is_none();
+        if is_dir_missing {
+            disk.create_dir_all(dir)
+                .map_err(StorageError::io("make", dir))?;
+        }
+
+        let entries = entries.unwrap_or_default();
         let mut log = Log::empty(dir, config, now);
         log.cleaner
             .load_cleaner_checkpoint(disk, &log.dir, &entries)?;
         let mut recovery = LogRecovery {
             log: &mut log,
             disk,
+            is_dir_missing,
         };
         match mode {
             LogOpenMode::Clean(state) if state.matches_files(&entries) => {
@@ -100,6 +110,7 @@ impl Log {
             log_start: Offset::ZERO,
             segments: SegmentList::starting_at(Offset::ZERO),
             gaps: Vec::new(),
+            lost_start: None,
             epochs: LeaderEpochCache::default(),
             epoch_checkpoint_stale: false,
             producers: ProducerStateTable::default(),
@@ -126,6 +137,7 @@ impl Log {
 struct LogRecovery<'a> {
     log: &'a mut Log,
     disk: &'a mut dyn Disk,
+    is_dir_missing: bool,
 }
 
 impl LogRecovery<'_> {
@@ -164,14 +176,7 @@ impl LogRecovery<'_> {
         recover_merges(self.disk, &self.log.dir, entries, &mut files)?;
         remove_leftovers(self.disk, &self.log.dir, entries)?;
         self.drop_below_start(&mut files)?;
-        // Segments are deleted only after an attempt to checkpoint the log start.
-        if log_start.is_none()
-            || log_start == Some(Offset::ZERO) && self.log.log_start > Offset::ZERO
-        {
-            report.rebuilt += 1;
-            let log_start = self.log.log_start;
-            self.log.notices.push(LogNotice::StartLost { log_start });
-        }
+        self.check_log_start(log_start, &mut report);
 
         let epochs_known = epochs.is_some();
         if !epochs_known && !files.is_empty() {
@@ -188,6 +193,7 @@ impl LogRecovery<'_> {
         // The epoch checkpoint does not apply if the crash interrupted `Log::restart_at`, which empties the log and
         // moves its start.
         let restarts_empty = files.is_empty() || self.log.log_end() < self.log.log_start;
+        self.explain_missing_end(epochs.as_ref(), &mut report);
         self.recover_log_end(recovery_point, &mut report)?;
         self.recover_epochs(epochs, restarts_empty)?;
         report.rebuilt += self.log.rebuild_producers(self.disk, now)?;
@@ -208,6 +214,44 @@ impl LogRecovery<'_> {
             });
         }
         Ok(report)
+    }
+
+    /// Compares the first segment with the checkpoint's log start, which is `None` if the checkpoint is damaged.
+    fn check_log_start(&mut self, checkpointed: Option<Offset>, report: &mut RecoveryReport) {
+        let log_start = self.log.log_start;
+        let notice = match checkpointed {
+            None => LogNotice::StartLost { log_start },
+            // Segments are deleted only after an attempt to checkpoint the log start.
+            Some(from) if from < log_start => {
+                self.log.lost_start = Some(from);
+                LogNotice::Damaged {
+                    from,
+                    below: log_start,
+                    cause: "its oldest segments are missing, and no deletion is recorded"
+                        .to_owned(),
+                }
+            }
+            Some(_) => return,
+        };
+        report.rebuilt += 1;
+        self.log.notices.push(notice);
+    }
+
+    /// Looks for signs that records are missing although every file ends with a whole batch.
+    fn explain_missing_end(&self, epochs: Option<&LeaderEpochCache>, report: &mut RecoveryReport) {
+        if !report.truncation_cause.is_empty() {
+            return;
+        }
+
+        let end = self.log.log_end();
+        let last_epoch = epochs.and_then(|epochs| epochs.starts().last());
+        if self.is_dir_missing {
+            report.truncation_cause = "its directory was missing".to_owned();
+        } else if let Some((epoch, start)) = last_epoch
+            && *start >= end
+        {
+            report.truncation_cause = format!("the records of leader epoch {epoch} are missing");
+        }
     }
 
     /// Deletes segments that end at or below the log start: a deletion was interrupted.

@@ -128,6 +128,9 @@ impl Log {
     }
 
     fn raise_log_start(&mut self, start: Offset) {
+        if start > self.log_start {
+            self.lost_start = None;
+        }
         self.log_start = start;
         self.cleaner.interrupt();
         self.epochs.truncate_from_start(start);

@@ -81,6 +81,7 @@ impl Log {
             }
             log.segments = SegmentList::starting_at(start);
             log.gaps.clear();
+            log.lost_start = None;
             log.log_start = start;
             log.sync.recovery_point = start;
             log.has_torn_write = false;

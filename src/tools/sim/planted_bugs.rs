@@ -66,6 +66,7 @@ pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::TruncatesToHighWatermark, "truncation-to-high-watermark", "H2", "replicas", 400),
     case(PlantedBug::ReadsUncommitted, "reads-uncommitted", "H5", "cluster", 20),
     case(PlantedBug::ElectsUnclean, "unclean-election", "E3", "cluster", 60),
+    case(PlantedBug::ElectsLastLeader, "damaged-last-leader-elected", "E9", "outages", 20),
     case(PlantedBug::KeepsFenced, "fenced-stays-in-isr", "E5", "cluster", 20),
     case(PlantedBug::VotesTwice, "votes-twice", "K1", "cluster", 300),
     case(PlantedBug::ForgetsVotes, "forgets-votes", "K1", "cluster", 40),

@@ -236,6 +236,8 @@ pub enum SimFault {
     Stop { broker: BrokerId, down_ms: i64 },
     /// All brokers die at once, and a random part of the unsynced data is lost.
     PowerLoss { down_ms: i64 },
+    /// All brokers stop or die at once, and start together after one of them has lost files.
+    Outage { is_clean: bool, damaged: BrokerId },
     /// A broker's process dies. While it is down, a bit flips in each of its partitions that another broker has in
     /// sync.
     Rot { broker: BrokerId, down_ms: i64 },
@@ -464,6 +466,9 @@ impl SimFault {
             SimFault::Kill { broker, .. }
             | SimFault::KillInDisk { broker, .. }
             | SimFault::Stop { broker, .. }
+            | SimFault::Outage {
+                damaged: broker, ..
+            }
             | SimFault::Rot { broker, .. }
             | SimFault::Pause { broker, .. }
             | SimFault::Reset { broker }
@@ -494,6 +499,8 @@ impl SimFault {
             SimFault::KillInDisk { .. } => "kill in a disk operation",
             SimFault::Stop { .. } => "clean stop",
             SimFault::PowerLoss { .. } => "power loss",
+            SimFault::Outage { is_clean: true, .. } => "clean stop of all brokers",
+            SimFault::Outage { .. } => "crash of all brokers",
             SimFault::Rot { .. } => "bits flipped",
             SimFault::Pause { .. } => "pause",
             SimFault::Wire { wire, .. } if wire.cut => "cut",

@@ -126,6 +126,7 @@ impl EventKind {
             | SegmentsDeleted { .. }
             | LogCompacted { .. }
             | LogRecovered { .. }
+            | MetadataRestored { .. }
             | ReplicaRenewed { .. }
             | SnapshotWritten { .. }
             | SnapshotFetched { .. }

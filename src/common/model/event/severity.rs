@@ -51,6 +51,8 @@ impl EventKind {
             | ShareRecordsArchived { .. }
             | TransactionAborted { .. }
             | LogTruncated { .. }
+            | LogRecovered { .. }
+            | MetadataRestored { .. }
             | ReplicaRenewed { .. } => EventSeverity::Warning,
             BrokerStarted { .. }
             | BrokerPaused { .. }
@@ -67,7 +69,6 @@ impl EventKind {
             | LimitReached { .. }
             | AccessDenied { .. }
             | ConnectionRefused { .. } => EventSeverity::Warning,
-            LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => EventSeverity::Warning,
             _ => EventSeverity::Neutral,
         }
     }

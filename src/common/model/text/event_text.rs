@@ -343,6 +343,13 @@ impl EventKind {
                 topic,
                 partition,
                 log_end,
+                cut_bytes: 0,
+                cause,
+            } => format!("{topic}-{partition} recovered to log end {log_end}: {cause}."),
+            LogRecovered {
+                topic,
+                partition,
+                log_end,
                 cut_bytes,
                 cause,
             } => format!(
@@ -414,10 +421,21 @@ impl EventKind {
             } => {
                 let done = match aside {
                     Some(path) => format!("was moved to {path} and will be fetched again in full"),
-                    None => "was truncated to its last sync, and the rest will be fetched again"
+                    None => "keeps only what was synced and is still on disk, and fetches the rest again"
                         .to_owned(),
                 };
                 format!("This replica of {topic}-{partition} {done}: {cause}")
+            }
+            MetadataRestored {
+                source,
+                aside,
+                cause,
+            } => {
+                let kept = aside
+                    .iter()
+                    .map(|path| format!(" The old one is in {path}."));
+                let kept = String::from_iter(kept);
+                format!("Copied the metadata log from broker {source}, because {cause}.{kept}")
             }
             SnapshotWritten {
                 offset,

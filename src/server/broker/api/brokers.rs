@@ -3,7 +3,7 @@
 //! Each response is sent once the state that it reports is committed.
 //!
 //! Differs from Apache Kafka: features and log directories are ignored; a broker whose connection is lost has only a
-//! third of its session timeout left to send a heartbeat.
+//! third of its session timeout left to send a heartbeat; a heartbeat describes the logs that an election depends on.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset};
 use klar_protocol::messages::allocate_producer_ids::{
@@ -22,6 +22,7 @@ use klar_state::metadata::decide::{
 use crate::control::ControlPlane;
 use crate::control::controller::MetadataChangeError;
 use crate::control::error_codes::change_error_code_and_message;
+use crate::control::log_reports::decode_log_reports;
 use crate::control_steps::controller::write_metadata_records;
 use crate::control_steps::producer_ids::known_producer_ids;
 use crate::control_steps::registration::{process_broker_heartbeat, process_broker_registration};
@@ -80,27 +81,30 @@ pub(super) fn handle_broker_heartbeat(
         want_fence: request.want_fence,
         want_shut_down: request.want_shut_down,
     };
+    check_entry_count(request.replica_logs.len())?;
+    let logs = decode_log_reports(request.replica_logs);
     let checked = check_sender_is_other_broker(&broker.node, heartbeat.broker);
-    let response =
-        match checked.and_then(|()| process_broker_heartbeat(broker, context.now, &heartbeat)) {
-            Ok(decided) => {
-                if let Some(controller) = broker.control.controller_mut() {
-                    controller
-                        .sessions
-                        .set_connection(heartbeat.broker, context.connection);
-                }
-                BrokerHeartbeatResponse {
-                    is_caught_up: decided.is_caught_up,
-                    is_fenced: decided.is_fenced,
-                    should_shut_down: decided.should_shut_down,
-                    ..BrokerHeartbeatResponse::default()
-                }
+    let response = match checked
+        .and_then(|()| process_broker_heartbeat(broker, context.now, &heartbeat, logs))
+    {
+        Ok(decided) => {
+            if let Some(controller) = broker.control.controller_mut() {
+                controller
+                    .sessions
+                    .set_connection(heartbeat.broker, context.connection);
             }
-            Err(error) => BrokerHeartbeatResponse {
-                error_code: context.error_code(change_error_code_and_message(&error).0),
+            BrokerHeartbeatResponse {
+                is_caught_up: decided.is_caught_up,
+                is_fenced: decided.is_fenced,
+                should_shut_down: decided.should_shut_down,
                 ..BrokerHeartbeatResponse::default()
-            },
-        };
+            }
+        }
+        Err(error) => BrokerHeartbeatResponse {
+            error_code: context.error_code(change_error_code_and_message(&error).0),
+            ..BrokerHeartbeatResponse::default()
+        },
+    };
     let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(parts))
 }

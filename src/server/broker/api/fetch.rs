@@ -440,11 +440,16 @@ fn read_fetch_partition(
         None if limits.read_committed => last_stable,
         None => high_watermark,
     };
+    // A follower deletes what lies below its leader's log start, and may have the only copy of the lost segments.
+    let log_start = match log.lost_start() {
+        Some(start) if is_follower => start,
+        _ => log.log_start(),
+    };
     let result = PartitionFetchResult {
         high_watermark: high_watermark.0,
         last_stable: last_stable.0,
         readable_end: below,
-        log_start: log.log_start().0,
+        log_start: log_start.0,
         has_new_high_watermark: limits.is_rack_aware
             && is_follower
             && requested.high_watermark < high_watermark.0,

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, Time};
-use klar_state::metadata::decide::{BrokerSessions, ControllerError};
+use klar_state::metadata::decide::{BrokerSessions, ControllerError, ReportedLogs};
 
 use super::{ActiveController, ControlPlane};
 use crate::node::BrokerNode;
@@ -75,6 +75,7 @@ impl ControlPlane {
         self.controller = Some(ActiveController {
             sessions: BrokerSessions::new(now, &latest_image, timeout_ms),
             latest_image,
+            reported_logs: ReportedLogs::default(),
             finished_takeover: false,
             next_imbalance_check: now.plus_ms(every_s.saturating_mul(1_000)),
             retry_at: now,

@@ -143,7 +143,9 @@ impl MetadataLog {
         now: WallTime,
         opening: LogOpenMode,
     ) -> Result<(MetadataLog, klar_storage::RecoveryReport), StorageError> {
-        let (log, recovered) = Log::open(disk, dir, config, now, opening)?;
+        let (mut log, recovered) = Log::open(disk, dir, config, now, opening)?;
+        // A snapshot stands for the oldest records, and `load_snapshot` checks that there is one.
+        log.accept_lost_start();
         let metadata_log = MetadataLog {
             log,
             epoch: LeaderEpoch(0),
@@ -219,11 +221,14 @@ impl MetadataLog {
                 });
                 Ok(known)
             }
-            Err((offset, error)) => Err(BrokerOpenError::Metadata {
-                path: self.log.dir().to_owned(),
-                offset: offset.0,
-                why: error.to_string(),
-            }),
+            Err((Offset(offset), error)) => {
+                let path = self.log.dir().to_owned();
+                let why = error.to_string();
+                Err(match self.log.fault() {
+                    Some(_) => BrokerOpenError::DamagedMetadata { path, offset, why },
+                    None => BrokerOpenError::Metadata { path, offset, why },
+                })
+            }
         }
     }
 

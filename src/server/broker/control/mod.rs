@@ -4,7 +4,7 @@
 //! (decide, write, apply), `metadata_events` (the events that applied metadata emits), `registration` and `fencing`
 //! (heartbeats), `startup` (preferred leaders when a cluster starts), `forwarding` (requests that only the controller
 //! handles), `election_wait` (Metadata responses during a failover), `metadata_log`, `metadata_snapshots`,
-//! `snapshot_file` and `snapshots` (what is on disk). Steps that also change other parts of the broker are in
+//! `snapshot_file`, `snapshots` and `metadata_restore` (what is on disk). Steps that also change other parts of the broker are in
 //! `control_steps`.
 
 pub(crate) mod controller;
@@ -12,9 +12,11 @@ mod election_wait;
 pub(crate) mod error_codes;
 mod fencing;
 pub(crate) mod forwarding;
+pub(crate) mod log_reports;
 pub(crate) mod metadata_delta;
 pub(crate) mod metadata_events;
 pub(crate) mod metadata_log;
+pub(crate) mod metadata_restore;
 pub(crate) mod metadata_snapshots;
 pub(crate) mod quorum_log;
 pub(crate) mod registration;
@@ -27,7 +29,7 @@ use std::ops::Range;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
 use klar_model::Durability;
-use klar_state::metadata::decide::{BrokerSessions, DecisionContext};
+use klar_state::metadata::decide::{BrokerSessions, DecisionContext, ReportedLogs};
 use klar_state::metadata::{BrokerSettings, MetadataImage};
 use klar_state::quorum::{ElectionState, QuorumConfig, QuorumNode, SnapshotId};
 use metadata_log::{KnownBrokers, MetadataLog};
@@ -105,6 +107,7 @@ pub(super) struct ActiveController {
     /// The image with everything that is written, committed or not.
     pub latest_image: MetadataImage,
     pub sessions: BrokerSessions,
+    pub reported_logs: ReportedLogs,
     /// Whether the work that earlier controllers left unfinished has been done.
     pub finished_takeover: bool,
     /// The time of the next leader imbalance check.

@@ -9,9 +9,10 @@ use klar_protocol::ErrorCode;
 use klar_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use klar_protocol::messages::broker_registration::{BrokerRegistrationRequest, Listener};
 use klar_state::metadata::RegisteredEndpoint;
-use klar_state::metadata::decide::{BrokerHeartbeatInput, RegistrationInput};
+use klar_state::metadata::decide::{BrokerHeartbeatInput, RegistrationInput, ReplicaLogReports};
 
 use super::ControlPlane;
+use super::log_reports::encode_log_reports;
 use crate::config::BrokerListener as OpenListener;
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
@@ -58,6 +59,7 @@ impl ControlPlane {
         node: &mut BrokerNode,
         now: Time,
         controller: BrokerId,
+        logs: ReplicaLogReports,
     ) {
         if let Some(own_beat) = self.own_heartbeat(node) {
             let request = BrokerHeartbeatRequest {
@@ -66,6 +68,7 @@ impl ControlPlane {
                 current_metadata_offset: own_beat.metadata_offset.0,
                 want_fence: own_beat.want_fence,
                 want_shut_down: own_beat.want_shut_down,
+                replica_logs: encode_log_reports(logs),
                 ..BrokerHeartbeatRequest::default()
             };
             let version = HEARTBEAT_VERSION;

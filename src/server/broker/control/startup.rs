@@ -1,20 +1,22 @@
-//! Gives each partition its preferred leader when a whole cluster starts.
+//! The start of a whole cluster, in which no broker of an earlier run is left.
 //!
-//! Brokers register one after the other, and each registration takes its broker out of the ISRs, so one broker ends up
-//! leading everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each
-//! preferred leader as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
+//! The first controller fences all earlier registrations, so every partition elects anew. Whichever eligible broker
+//! returns first ends up leading everything. Apache Kafka leaves it so until its next check for imbalance. Here the
+//! controller elects each preferred leader as soon as it is in sync again, and the cluster waits a few seconds for that
+//! before it is ready.
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{BrokerEpoch, Offset, Time};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_state::metadata::MetadataImage;
 
 use super::ControlPlane;
 use crate::node::BrokerNode;
 
-/// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over
+/// How long replicas and preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over
 /// at the next regular check.
 const CATCH_UP_MS: i64 = 3_000;
 
-/// The start of a whole cluster, until the preferred leaders lead.
+/// The start of a whole cluster, until its partitions are ready.
 #[derive(Debug)]
 pub(crate) struct ClusterStartup {
     /// How many brokers start together.
@@ -35,22 +37,43 @@ impl ClusterStartup {
     }
 }
 
-fn preferred_leaders_lead(image: &MetadataImage) -> bool {
+/// Whether every live replica is in sync, and the preferred one leads if `elects_preferred` is set.
+fn are_partitions_ready(image: &MetadataImage, elects_preferred: bool) -> bool {
     image.partitions().all(|(_, _, partition)| {
+        let mut live = partition.replicas.iter().filter(|id| image.is_live(**id));
         let preferred = partition.preferred_leader().filter(|id| image.is_live(*id));
-        preferred.is_none() || partition.leader == preferred
+        let has_right_leader =
+            !elects_preferred || preferred.is_none() || partition.leader == preferred;
+        has_right_leader && live.all(|id| partition.isr.contains(id))
     })
 }
 
 impl ControlPlane {
     /// Starts to track the startup of a cluster with this many brokers.
-    pub(crate) fn start_with_cluster(&mut self, brokers: usize) {
-        self.startup = (brokers > 1).then(|| ClusterStartup {
+    pub(crate) fn start_with_cluster(&mut self, brokers: usize, was_shutdown_clean: bool) {
+        if brokers <= 1 {
+            return;
+        }
+        self.startup = Some(ClusterStartup {
             brokers,
             log_end_at_start: self.metadata_log.log().log_end(),
             checked: None,
             deadline: None,
         });
+
+        // Only a clean stop records where the logs end, so after a crash a cut one can look whole. All replicas are
+        // about to be there, and comparing them costs one heartbeat.
+        if !was_shutdown_clean && !is_planted(PlantedBug::ElectsLastLeader) {
+            self.registration.previous_epoch = BrokerEpoch::NONE;
+        }
+    }
+
+    /// While the whole cluster starts: the offset before which registrations are from earlier runs.
+    pub(crate) fn log_end_at_start(&self) -> Option<Offset> {
+        if is_planted(PlantedBug::ElectsLastLeader) {
+            return None;
+        }
+        Some(self.startup.as_ref()?.log_end_at_start)
     }
 
     pub(crate) fn is_starting_with_cluster(&self) -> bool {
@@ -76,11 +99,11 @@ impl ControlPlane {
         startup.deadline.get_or_insert(now.plus_ms(CATCH_UP_MS));
         let is_enabled =
             node.config_flag("auto.leader.rebalance.enable") && !node.settings.is_strict;
-        if is_late || !is_enabled || preferred_leaders_lead(image) {
+        if is_late || are_partitions_ready(image, is_enabled) {
             self.startup = None;
             return false;
         }
-        self.is_controller()
+        is_enabled && self.is_controller()
     }
 
     /// When the wait for preferred leaders ends.

@@ -31,6 +31,16 @@ pub(crate) fn write_metadata_records(
     records: &[MetadataRecord],
     cause: &str,
 ) -> Result<(), MetadataChangeError> {
+    append_change(broker, now, records, Some(cause))
+}
+
+/// A change without a `cause` is reported by no event.
+fn append_change(
+    broker: &mut Broker,
+    now: Time,
+    records: &[MetadataRecord],
+    cause: Option<&str>,
+) -> Result<(), MetadataChangeError> {
     if records.is_empty() {
         return Ok(());
     }
@@ -56,11 +66,13 @@ pub(crate) fn write_metadata_records(
             controller.latest_image.apply(record);
         }
         let end = broker.control.metadata_log.log().log_end();
-        broker.control.unreported.push(MetadataDecision {
-            epoch: broker.control.metadata_log.epoch_before(end),
-            offsets: from..end,
-            cause: cause.to_owned(),
-        });
+        if let Some(cause) = cause {
+            broker.control.unreported.push(MetadataDecision {
+                epoch: broker.control.metadata_log.epoch_before(end),
+                offsets: from..end,
+                cause: cause.to_owned(),
+            });
+        }
     }
     report_metadata_log_events(broker, now);
     if let Err(error) = written {
@@ -173,8 +185,18 @@ fn finish_controller_takeover(broker: &mut Broker, now: Time) {
         return;
     };
     controller.finished_takeover = true;
+
+    if let Some(log_end) = broker.control.log_end_at_start() {
+        // The end of those runs was reported when it happened, and an event would read like a new fault.
+        let context = broker.control.decision_inputs(&broker.node);
+        let records = decide::fence_earlier_runs(context, log_end);
+        if !write_background_change(broker, now, &records, None) {
+            return;
+        }
+    }
+
     let records = decide::reconcile_partitions(broker.control.decision_inputs(&broker.node));
-    write_background_change(broker, now, &records, "a new controller took over");
+    write_background_change(broker, now, &records, Some("a new controller took over"));
 }
 
 fn rebalance_leaders_if_due(broker: &mut Broker, now: Time) {
@@ -200,7 +222,7 @@ fn rebalance_leaders_if_due(broker: &mut Broker, now: Time) {
         {
             controller.next_imbalance_check = now.plus_ms(1_000);
         }
-        write_background_change(broker, now, &records, "auto.leader.rebalance.enable");
+        write_background_change(broker, now, &records, Some("auto.leader.rebalance.enable"));
     }
 }
 
@@ -227,7 +249,7 @@ fn fence_expired_brokers(broker: &mut Broker, now: Time) {
             .control
             .report_session_expired(&mut broker.node, now, id);
         let cause = format!("the session of broker {id} timed out");
-        if !write_background_change(broker, now, &records, &cause) {
+        if !write_background_change(broker, now, &records, Some(&cause)) {
             return;
         }
     }
@@ -241,7 +263,7 @@ fn elect_preferred_at_startup(broker: &mut Broker, now: Time) {
             broker,
             now,
             &records,
-            "a cluster starts with its preferred leaders",
+            Some("a cluster starts with its preferred leaders"),
         );
     }
 }
@@ -252,13 +274,13 @@ fn write_background_change(
     broker: &mut Broker,
     now: Time,
     records: &[MetadataRecord],
-    cause: &str,
+    cause: Option<&str>,
 ) -> bool {
     if records.is_empty() {
         return true;
     }
     let wrote_before = broker.wrote_metadata;
-    let done = write_metadata_records(broker, now, records, cause);
+    let done = append_change(broker, now, records, cause);
     broker.wrote_metadata = wrote_before;
     let Err(not_done) = done else {
         return true;

@@ -171,8 +171,8 @@ fn may_lose_records(node: &BrokerNode, before: &PartitionImage, change: &Partiti
 
     // The controller must assume that an unclean shutdown lost records (KIP-966), but a kill loses none.
     let elected = change.leader.flatten();
-    let was_last_leader = elected.is_some_and(|leader| before.last_known_elr == [leader]);
-    !(was_last_leader && node.are_logs_intact)
+    let was_in_sync = elected.is_some_and(|leader| before.last_known_elr.contains(&leader));
+    !(was_in_sync && node.are_logs_intact)
 }
 
 /// The events that report a decision about one partition.

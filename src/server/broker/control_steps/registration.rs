@@ -8,7 +8,7 @@ use klar_model::Durability;
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::broker_registration::BrokerRegistrationResponse;
 use klar_state::metadata::decide::{
-    self, BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput,
+    self, BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput, ReplicaLogReports,
 };
 
 use super::apply::on_metadata_synced;
@@ -32,13 +32,17 @@ pub(crate) fn send_controller_requests(broker: &mut Broker, now: Time) {
     if itself && !broker.control.is_controller() {
         return;
     }
+    if broker.replicas.has_new_log_reports {
+        broker.control.registration.due = now;
+    }
     if broker.control.is_heartbeat_due(now) && broker.node.is_control_channel_free(controller) {
+        let logs = broker.replicas.take_log_reports(&broker.node);
         if itself {
-            send_local_heartbeat(broker, now)
+            send_local_heartbeat(broker, now, logs)
         } else {
             broker
                 .control
-                .send_heartbeat_or_registration(&mut broker.node, now, controller)
+                .send_heartbeat_or_registration(&mut broker.node, now, controller, logs)
         }
     }
     if broker.node.is_control_channel_free(controller) {
@@ -96,9 +100,9 @@ pub(crate) fn take_control_loss(
     }
 }
 
-fn send_local_heartbeat(broker: &mut Broker, now: Time) {
+fn send_local_heartbeat(broker: &mut Broker, now: Time, logs: ReplicaLogReports) {
     let heartbeat_result = match broker.control.own_heartbeat(&broker.node) {
-        Some(beat) => process_broker_heartbeat(broker, now, &beat).map(|decided| {
+        Some(beat) => process_broker_heartbeat(broker, now, &beat, logs).map(|decided| {
             broker
                 .control
                 .record_shutdown_permission(decided.should_shut_down);
@@ -202,7 +206,19 @@ pub(crate) fn process_broker_heartbeat(
     broker: &mut Broker,
     now: Time,
     beat: &BrokerHeartbeatInput,
+    logs: ReplicaLogReports,
 ) -> Result<BrokerHeartbeatResult, MetadataChangeError> {
+    let BrokerHeartbeatInput {
+        broker: id, epoch, ..
+    } = *beat;
+    if !logs.is_empty() && broker.control.is_controller() {
+        let context = broker.control.decision_inputs(&broker.node);
+        decide::check_broker_epoch(context, id, epoch)?;
+        let records = decide::exclude_damaged(context, id, &logs);
+        let cause = format!("the replica on broker {id} is damaged");
+        write_metadata_records(broker, now, &records, &cause)?;
+    }
+
     let committed = broker.control.quorum.high_watermark();
     let committed = committed.unwrap_or(Offset::ZERO);
     let Some(controller) = &broker.control.controller else {
@@ -226,8 +242,30 @@ pub(crate) fn process_broker_heartbeat(
     if let Some(controller) = broker.control.controller_mut() {
         let sessions = &mut controller.sessions;
         sessions.on_heartbeat(now, beat, &decided, end);
+        controller.reported_logs.on_heartbeat(id, epoch, logs);
     }
+
+    elect_best_logs(broker, now, id)?;
     Ok(decided)
+}
+
+/// Holds the elections that waited for the logs which `reporter` has just described.
+fn elect_best_logs(
+    broker: &mut Broker,
+    now: Time,
+    reporter: BrokerId,
+) -> Result<(), MetadataChangeError> {
+    let Some(controller) = &broker.control.controller else {
+        return Ok(());
+    };
+    let records = decide::elect_best_logs(
+        broker.control.decision_inputs(&broker.node),
+        now,
+        &controller.sessions,
+        &controller.reported_logs,
+        reporter,
+    );
+    write_metadata_records(broker, now, &records, "it has the most complete log")
 }
 
 /// A controller that may shut down resigns once the other brokers know of the shutdown. Call it after every input.

@@ -1,4 +1,4 @@
-//! Lost replicas: their log is damaged below the synced offset, or a sync failed.
+//! Lost replicas: their log is damaged below the synced offset, lacks its oldest segments, or a sync failed.
 //!
 //! The broker asks the controller to take the replica out of the ISR and the ELR (AssignReplicasToDirs with the lost
 //! directory), and fetches nothing for the partition meanwhile. It waits until the metadata shows that, with another
@@ -49,6 +49,11 @@ pub(crate) struct LostReplica {
     backoff_ms: i64,
 }
 
+/// Whether a log should be replaced by another replica's copy.
+pub(super) fn is_lost(log: &Log) -> bool {
+    log.fault().is_some() || log.lost_start().is_some()
+}
+
 /// Reports lost replicas to a controller on another broker.
 pub(crate) fn send_assign_replicas(
     node: &mut BrokerNode,
@@ -90,7 +95,7 @@ impl ReplicaManager {
     pub(crate) fn mark_lost_if_damaged(&mut self, now: Time, key: PartitionKey) {
         let partition = find_partition_mut(&mut self.topics, key);
         let log = partition.and_then(|partition| partition.log.as_ref());
-        if log.and_then(|log| log.fault()).is_none() || is_planted(PlantedBug::KeepsDamaged) {
+        if !log.is_some_and(is_lost) || is_planted(PlantedBug::KeepsDamaged) {
             return;
         }
         let before = self.last_rebuilt.get(&key);
@@ -122,7 +127,7 @@ impl ReplicaManager {
             return true;
         };
         let log = find_partition_mut(&mut self.topics, key).and_then(|p| p.log.as_ref());
-        if log.and_then(|log| log.fault()).is_none() {
+        if !log.is_some_and(is_lost) {
             // The replica was reassigned, or the damaged part has been deleted.
             self.lost.remove(&key);
             return true;
@@ -166,7 +171,9 @@ impl ReplicaManager {
         self.flushes.discard_partition_syncs(key);
         let cause = log.problem_description().unwrap_or_default();
         let kept = match log.fault() {
-            Some(LogFault::SyncFailed) => self.reopening_after_failed_sync(node, key, &log),
+            Some(LogFault::SyncFailed) if log.lost_start().is_none() => {
+                self.reopening_after_failed_sync(node, key, &log)
+            }
             _ => None,
         };
         drop(log);

@@ -6,7 +6,7 @@
 //!
 //! Reading order: `partition` (the state), `topics` (creating, changing and deleting topics), `roles` (leading and
 //! following), `follower_fetch` (applying what followers fetch), `proposals` (ISR changes), `lost` (damaged replicas),
-//! `flush` (durability), `maintenance` (retention), `cleaning` (compaction), `deletions`, and `checkpoint` (what the
+//! `log_reports` (logs that an election depends on), `flush` (durability), `maintenance` (retention), `cleaning` (compaction), `deletions`, and `checkpoint` (what the
 //! next start may trust).
 
 pub(crate) mod busy;
@@ -17,6 +17,7 @@ mod first_acks;
 pub(crate) mod flush;
 mod follower_fetch;
 mod log_events;
+mod log_reports;
 pub(crate) mod lost;
 pub(crate) mod maintenance;
 pub(crate) mod partition;
@@ -88,6 +89,10 @@ pub(super) struct ReplicaManager {
     isr_removal_reasons: BTreeMap<(PartitionKey, BrokerId), IsrRemovalReason>,
     /// Replicas whose log is damaged or failed to sync.
     lost: BTreeMap<PartitionKey, LostReplica>,
+    /// Replicas that are in the ELR, or whose partition has no leader.
+    candidacies: BTreeSet<PartitionKey>,
+    /// Whether an election waits for a log that no heartbeat has described yet.
+    pub has_new_log_reports: bool,
     /// When each replica was last discarded to be fetched again.
     last_rebuilt: BTreeMap<PartitionKey, Time>,
     /// Partitions taken over from a dead leader, in which no produce has been acknowledged yet.
@@ -178,6 +183,8 @@ impl ReplicaManager {
             local_proposals: Vec::new(),
             isr_removal_reasons: BTreeMap::new(),
             lost: BTreeMap::new(),
+            candidacies: BTreeSet::new(),
+            has_new_log_reports: false,
             last_rebuilt: BTreeMap::new(),
             first_acks: BTreeMap::new(),
             housekeeping: MaintenancePass::first_at(now),

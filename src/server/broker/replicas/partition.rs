@@ -85,6 +85,8 @@ pub struct HostedPartition {
     pub log: Option<Log>,
     /// While there is no log: what is known of the one on disk, or `None` if it was never created.
     pub reopening: Option<LogOpenMode>,
+    /// Whether the log had lost its end when it was opened, and has not been in the ISR since.
+    pub is_cut: bool,
     pub role: PartitionRole,
     pub leader_epoch: LeaderEpoch,
     pub high_watermark: Offset,
@@ -141,6 +143,7 @@ impl HostedPartition {
             notified_last_stable: log.log_start(),
             log: Some(log),
             reopening: None,
+            is_cut: false,
             role: PartitionRole::Idle,
             leader_epoch,
             held_back_bytes: 0,
@@ -164,6 +167,7 @@ impl HostedPartition {
         HostedPartition {
             log: None,
             reopening,
+            is_cut: false,
             role: PartitionRole::Idle,
             leader_epoch,
             high_watermark: Offset::ZERO,

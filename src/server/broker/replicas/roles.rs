@@ -49,6 +49,7 @@ impl ReplicaManager {
             self.drop_last_run_entry(key);
             self.remove_reassigned_replica(node, key, &image);
         }
+        self.track_candidacy(node, key, &image);
         // A new leader does not know its followers' positions, even if the epoch is the same.
         self.mark_busy_if_followed(key);
         self.touch_partition(key);
@@ -200,7 +201,7 @@ impl ReplicaManager {
                 self.open_stats.add(&recovered);
             }
             let name = self.topics.get(&key.0).map(|topic| topic.name.to_string());
-            self.report_log_recovery(node, &name.unwrap_or_default(), key, recovered);
+            self.on_log_recovered(node, &name.unwrap_or_default(), key, recovered);
         }
         self.report_log_events_untouched(node, now, key);
     }
@@ -251,6 +252,7 @@ impl ReplicaManager {
             self.timers.set((id, index), None);
             self.touched.remove(&(id, index));
             self.lost.remove(&(id, index));
+            self.candidacies.remove(&(id, index));
             self.last_rebuilt.remove(&(id, index));
             self.pending_wakeups
                 .ack_waiters

@@ -167,10 +167,10 @@ impl ReplicaManager {
                     watchers: std::mem::take(&mut partition.watchers),
                     ..HostedPartition::new(log, partition.leader_epoch)
                 };
+                self.on_log_recovered(node, &name, key, recovered);
                 self.apply_partition_metadata(node, now, key);
                 let path = dir.display().to_string();
                 node.emit_event(EventKind::StorageHealed { path });
-                self.report_log_recovery(node, &name, key, recovered);
                 self.report_log_events(node, now, key);
                 self.flushes.mark_dirty(now, key);
                 self.pending_wakeups.leadership_changed = true;
@@ -204,10 +204,15 @@ impl ReplicaManager {
         let new = LogOpenMode::Unclean {
             recovery_point: Offset::ZERO,
         };
+        let is_new = opening.is_none();
         let crashed = !matches!(opening, None | Some(LogOpenMode::Clean(_)));
         let opening = opening.unwrap_or(new);
         let wall_time = node.wall_time(now);
-        let (mut log, recovered) = Log::open(&mut *node.disk, dir, config, wall_time, opening)?;
+        let (mut log, mut recovered) = Log::open(&mut *node.disk, dir, config, wall_time, opening)?;
+        if is_new {
+            // Its directory is missing because it has just been created.
+            recovered.truncation_cause.clear();
+        }
         log.set_topic_id(topic, owner == Some(topic));
         // Lower the checkpoint: a replica that came back starts empty, and a log may have lost synced data.
         let end = log.recovery_point();
@@ -356,23 +361,35 @@ impl ReplicaManager {
         }
     }
 
-    /// Reports a log that had to be cut when it was opened.
-    pub(super) fn report_log_recovery(
+    /// Notes and reports what a log had lost when it was opened.
+    pub(super) fn on_log_recovered(
         &mut self,
         node: &mut BrokerNode,
         name: &str,
-        key: (TopicId, i32),
+        key: PartitionKey,
         recovered: RecoveryReport,
     ) {
-        let log_end = self
-            .partition(key)
-            .and_then(|p| p.log.as_ref())
-            .map(|log| log.log_end());
-        if recovered.truncated_bytes > 0 {
+        let index = PartitionIndex(key.1);
+        let image = node.image.topic(key.0).and_then(|t| t.partition(index));
+        let (Some(image), Some(partition)) = (image, self.partition_mut(key)) else {
+            return;
+        };
+        let Some(log) = &mut partition.log else {
+            return;
+        };
+        if image.replicas.len() == 1 {
+            log.accept_lost_start();
+        }
+        partition.is_cut = !recovered.truncation_cause.is_empty();
+
+        // A partition that was created while this broker was down has no directory either.
+        let complete = [&image.isr, &image.elr, &image.last_known_elr];
+        let was_complete = complete.iter().any(|list| list.contains(&node.config.id));
+        if recovered.truncated_bytes > 0 || (partition.is_cut && was_complete) {
             node.emit_event(EventKind::LogRecovered {
                 topic: name.to_owned(),
-                partition: PartitionIndex(key.1),
-                log_end: log_end.unwrap_or_default(),
+                partition: index,
+                log_end: log.log_end(),
                 cut_bytes: recovered.truncated_bytes,
                 cause: recovered.truncation_cause,
             });

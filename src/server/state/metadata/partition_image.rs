@@ -15,7 +15,8 @@ pub struct PartitionImage {
     /// Eligible leader replicas (KIP-966): out of the ISR, yet with every committed record, because the ISR was
     /// smaller than min.insync.replicas ever since they left.
     pub elr: Vec<BrokerId>,
-    /// The last leader, while nobody leads: the best guess when even the ELR is empty.
+    /// While nobody leads: the last ISR, without the members that are known to have lost records. Unless all brokers
+    /// stopped at once, that is only the last leader.
     pub last_known_elr: Vec<BrokerId>,
     /// `None`: nobody may lead.
     pub leader: Option<BrokerId>,
@@ -82,6 +83,11 @@ impl PartitionImage {
 
     pub fn preferred_leader(&self) -> Option<BrokerId> {
         self.replicas.first().copied()
+    }
+
+    /// Whether no replica is known to be complete, so that only a comparison of their logs can find a leader.
+    pub fn awaits_best_log(&self) -> bool {
+        self.isr.is_empty() && self.elr.is_empty() && self.replicas.len() > 1
     }
 
     pub fn is_reassigning(&self) -> bool {

@@ -3,6 +3,7 @@
 pub(crate) mod bit_rot;
 pub(crate) mod full_disk;
 pub(crate) mod live_resets;
+pub(crate) mod outages;
 pub(crate) mod paused_members;
 pub(crate) mod rests;
 pub(crate) mod slow_links;
@@ -38,6 +39,11 @@ pub(crate) const FINAL_REQUEST_TIMEOUT_MS: i64 = 2_000;
 impl SimWorld {
     /// Starts a broker on what its disk holds.
     pub(crate) fn start(&mut self, id: BrokerId) {
+        self.start_with_cluster(id, 1);
+    }
+
+    /// Starts a broker as one of `together` brokers.
+    fn start_with_cluster(&mut self, id: BrokerId, together: usize) {
         let (seed, now) = (self.rng.brokers.random(), self.queue.now);
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
@@ -66,7 +72,7 @@ impl SimWorld {
                             "start after a kill"
                         });
                 }
-                self.drive(id, |_, _| {});
+                self.drive(id, |broker, _| broker.start_with_cluster(together));
             }
             Ok(Err(error)) if self.phase == SimPhase::Faults && node.has_disk_faults() => {
                 self.counters.count("start refused by a bad disk");
@@ -157,6 +163,7 @@ impl SimWorld {
             }
             SimFault::Stop { broker, down_ms } => self.stop(broker, down_ms),
             SimFault::PowerLoss { down_ms } => self.lose_power(down_ms),
+            SimFault::Outage { is_clean, damaged } => self.inject_outage(is_clean, damaged),
             SimFault::Rot { broker, down_ms } => self.inject_bit_rot(broker, down_ms),
             SimFault::Pause { broker, for_ms } => self.pause(broker, for_ms),
             SimFault::Wire {

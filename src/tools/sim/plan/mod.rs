@@ -20,7 +20,7 @@ use rand::seq::IndexedRandom as _;
 
 use self::profiles::{SimFaultKind, SimProfile};
 use crate::faults::{
-    bit_rot, full_disk, live_resets, paused_members, rests, slow_links, wall_clock,
+    bit_rot, full_disk, live_resets, outages, paused_members, rests, slow_links, wall_clock,
 };
 use crate::rng::stream;
 use crate::schedule::{
@@ -67,6 +67,9 @@ pub fn plan(seed: u64, profile: &SimProfile) -> SimSchedule {
     }
     if profile.name == paused_members::PROFILE {
         paused_members::plan(&mut schedule, FIRST_FAULT_MS, last_ms);
+    }
+    if profile.name == outages::PROFILE {
+        outages::plan(&mut schedule, FIRST_FAULT_MS, last_ms);
     }
     if profile.name == shared_ids::PROFILE {
         shared_ids::plan(&mut schedule);

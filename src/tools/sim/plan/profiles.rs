@@ -110,6 +110,28 @@ pub const PROFILES: &[SimProfile] = &[
         share_groups: 2,
     },
     SimProfile {
+        name: crate::faults::outages::PROFILE,
+        about: "three to five brokers that stop together, after which one has lost files",
+        kinds: &[
+            SimFaultKind::Kill,
+            SimFaultKind::Stop,
+            SimFaultKind::Pause,
+            SimFaultKind::Cut,
+            SimFaultKind::Reset,
+            SimFaultKind::Client,
+            SimFaultKind::Delete,
+            SimFaultKind::Isolate,
+        ],
+        brokers: (3, 5),
+        lengths_ms: &[8_000, 20_000],
+        isr_churn: false,
+        bit_rot: 0,
+        groups: 4,
+        compacts: 2,
+        transactions: 2,
+        share_groups: 1,
+    },
+    SimProfile {
         name: "replicas",
         about: "three or four brokers whose replicas fall out of sync and come back all the time",
         kinds: &[

@@ -132,6 +132,10 @@ impl SimNode {
         Ok(())
     }
 
+    pub fn voters(&self) -> &[BrokerId] {
+        &self.config.voters
+    }
+
     /// The disk as this incarnation sees it.
     pub fn failing_disk(&self) -> Box<dyn Disk> {
         let inner = Box::new(self.disk.clone());

@@ -6,7 +6,8 @@
 //!
 //! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966), so it leaves the
 //! ELR too. A broker reports its previous epoch exactly when everything it ever acknowledged is still in its logs:
-//! after a clean stop, after a crash that the page cache survived, or when each ack waited for a sync.
+//! after a clean stop, or when each ack waited for a sync and the other brokers kept running. It reports the damage that
+//! it finds later in its heartbeats (`best_log`).
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
@@ -295,16 +296,52 @@ pub fn fence(context: DecisionContext, broker: BrokerId) -> Vec<MetadataRecord> 
     let Some(registered) = context.image.broker(broker).filter(|b| !b.fenced) else {
         return Vec::new();
     };
-    let mut records = vec![MetadataRecord::BrokerChange {
-        id: broker,
-        epoch: registered.epoch,
-        fenced: Some(true),
-        in_controlled_shutdown: false,
-    }];
+    let mut records = vec![fence_record(registered)];
     if !is_planted(PlantedBug::KeepsFenced) {
         records.extend(remove_from_isrs(context, broker, false));
     }
     records
+}
+
+/// Fences the registrations before `log_end_at_start` in one step. Call it when all brokers start together, so that none
+/// of those runs any more.
+///
+/// Every ISR becomes the ELR. If its members left one by one, leadership would pass among dead brokers, and only the last
+/// of them would count as complete.
+pub fn fence_earlier_runs(
+    context: DecisionContext,
+    log_end_at_start: Offset,
+) -> Vec<MetadataRecord> {
+    let brokers = context.image.brokers();
+    let earlier = brokers.filter(|broker| !broker.fenced && broker.epoch.0 < log_end_at_start.0);
+    let mut records = Vec::from_iter(earlier.map(fence_record));
+    if records.is_empty() {
+        return records;
+    }
+
+    let mut image = context.image.clone();
+    for record in &records {
+        image.apply(record);
+    }
+    let context = DecisionContext {
+        image: &image,
+        ..context
+    };
+    records.extend(change_partitions(
+        LiveBrokers::from_image(context),
+        |partition| partition.isr.iter().any(|member| !image.is_live(*member)),
+        |builder| builder.isr.retain(|member| image.is_live(*member)),
+    ));
+    records
+}
+
+fn fence_record(broker: &BrokerImage) -> MetadataRecord {
+    MetadataRecord::BrokerChange {
+        id: broker.id,
+        epoch: broker.epoch,
+        fenced: Some(true),
+        in_controlled_shutdown: false,
+    }
 }
 
 /// Decides on UnregisterBroker, which removes a broker permanently. Its replicas stay assigned until they are moved,

@@ -8,7 +8,7 @@
 //! A new leader epoch begins when the leader changes, the partition loses its leader, or a replica leaves the partition
 //! or loses its records, so that its earlier fetches are fenced. An ISR change alone begins none.
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 
 use super::DecisionContext;
@@ -25,6 +25,8 @@ pub(super) enum ElectionMode {
     Preferred,
     /// As `Needed`, and when nobody eligible is left, any live replica: records may be lost.
     Unclean,
+    /// As `Needed`, and when nobody eligible is left, this replica, which has the best log (`best_log`).
+    BestLog(BrokerId),
 }
 
 /// The brokers that may lead: those live in the image, adjusted for one that is leaving or joining in this decision.
@@ -46,6 +48,7 @@ pub(super) struct PartitionChangeBuilder<'a> {
     pub isr: Vec<BrokerId>,
     pub adding: Vec<BrokerId>,
     pub removing: Vec<BrokerId>,
+    pub last_known_elr: Vec<BrokerId>,
     pub recovery: LeaderRecovery,
     /// A broker that may have lost records and so leaves the ELR.
     pub lost_records_on: Option<BrokerId>,
@@ -107,6 +110,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             isr: current.isr.clone(),
             adding: current.adding.clone(),
             removing: current.removing.clone(),
+            last_known_elr: current.last_known_elr.clone(),
             recovery: current.recovery,
             lost_records_on: None,
             bump_leader_epoch: false,
@@ -117,7 +121,10 @@ impl<'a> PartitionChangeBuilder<'a> {
     pub fn build(mut self) -> Option<PartitionChange> {
         self.complete_reassignment();
         let mut elr = self.compute_elr();
-        let mut last_known: Vec<BrokerId> = self.current.last_known_elr.clone();
+        let mut last_known = std::mem::take(&mut self.last_known_elr);
+        if self.current.leader.is_some() {
+            last_known.clone_from(&self.current.isr);
+        }
         last_known.retain(|broker| self.replicas.contains(broker));
         let (leader, unclean) = self.elect(&elr, &last_known);
         match leader {
@@ -134,8 +141,6 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
         if leader.is_some() {
             last_known.clear();
-        } else if let Some(last) = self.current.leader.filter(|b| self.replicas.contains(b)) {
-            last_known = vec![last];
         }
         let left = |broker: &BrokerId| !self.replicas.contains(broker);
         let new_epoch = self.bump_leader_epoch
@@ -152,8 +157,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             elr: changed(elr, &current.elr),
             last_known_elr: changed(last_known, &current.last_known_elr),
             // Every unclean election sets it again, so that none is overlooked.
-            recovery: (unclean && leader.is_some() || self.recovery != current.recovery)
-                .then_some(self.recovery),
+            recovery: (unclean || self.recovery != current.recovery).then_some(self.recovery),
         };
         (!change.is_empty()).then_some(change)
     }
@@ -208,23 +212,49 @@ impl<'a> PartitionChangeBuilder<'a> {
         if let Some(leader) = candidates.find(|broker| eligible(*broker)) {
             return (Some(leader), false);
         }
-        // Every replica that could have all committed records has lost some: the last leader lost fewest.
-        if let [last] = last_known
-            && self.isr.is_empty()
-            && elr.is_empty()
-            && self.live.contains(*last)
-        {
-            return (Some(*last), true);
+
+        let is_live = |broker: &BrokerId| self.live.contains(*broker);
+        let was_in_sync = last_known.iter().copied().find(is_live);
+        let is_none_eligible = self.isr.is_empty() && elr.is_empty();
+        if is_none_eligible && was_in_sync.is_some() && is_planted(PlantedBug::ElectsLastLeader) {
+            return (was_in_sync, true);
         }
-        if self.election == ElectionMode::Unclean {
-            let any = self
-                .replicas
-                .iter()
-                .find(|broker| self.live.contains(**broker));
-            return (any.copied(), true);
-        }
-        (None, false)
+
+        let any = self.replicas.iter().copied().find(is_live);
+        let leader = match self.election {
+            ElectionMode::Unclean if is_none_eligible => was_in_sync.or(any),
+            ElectionMode::Unclean => any,
+            ElectionMode::BestLog(best) => Some(best).filter(is_live),
+            // The only log is the best one.
+            ElectionMode::Needed | ElectionMode::Preferred => match self.replicas.len() {
+                1 if is_none_eligible => any,
+                _ => None,
+            },
+        };
+        (leader, leader.is_some())
     }
+}
+
+/// Applies `edit` to one partition, and returns the record of its change, if it exists and changes.
+pub(super) fn change_partition<'a>(
+    context: DecisionContext<'a>,
+    (topic, index): (TopicId, PartitionIndex),
+    edit: impl FnOnce(&mut PartitionChangeBuilder<'a>),
+) -> Option<MetadataRecord> {
+    let image = context.image.topic(topic)?;
+    let mut builder = PartitionChangeBuilder::new(
+        LiveBrokers::from_image(context),
+        TopicElectionConfig::for_topic(context, image),
+        image.partition(index)?,
+    );
+    edit(&mut builder);
+
+    let change = builder.build()?;
+    Some(MetadataRecord::PartitionChange {
+        topic,
+        index,
+        change,
+    })
 }
 
 /// Applies `edit` to every partition that `filter` accepts, and returns the records of those that change, by topic
@@ -251,7 +281,7 @@ pub(super) fn change_partitions<'a>(
                     .build()
                     .map(|change| MetadataRecord::PartitionChange {
                         topic: topic.id,
-                        index: klar_base::ids::PartitionIndex(index),
+                        index: PartitionIndex(index),
                         change,
                     }),
             );

@@ -8,9 +8,10 @@
 //! | event | call | then |
 //! |---|---|---|
 //! | a controller becomes active | [`BrokerSessions::new`], [`reconcile_partitions`] | look at `next_wakeup` |
+//! | it does so while the whole cluster starts | [`fence_earlier_runs`] first | |
 //! | BrokerRegistration | [`register`] with the log's end | [`BrokerSessions::on_registered`] |
 //! | a standalone broker starts | [`register_alone`] with the log's end | |
-//! | BrokerHeartbeat | [`heartbeat`] | [`BrokerSessions::on_heartbeat`] |
+//! | BrokerHeartbeat | [`exclude_damaged`], [`heartbeat`] | [`BrokerSessions::on_heartbeat`], [`elect_best_logs`] |
 //! | `BrokerSessions::next_wakeup` | [`BrokerSessions::expired`], [`fence`] for each | apply before the next one |
 //! | UnregisterBroker | [`unregister`] | [`BrokerSessions::on_unregistered`] |
 //! | AlterPartition | [`check_broker_epoch`], [`alter_partition`] for each | respond once committed |
@@ -24,6 +25,7 @@
 
 mod acls;
 mod alter_partition;
+mod best_log;
 mod brokers;
 mod change_builder;
 mod clients;
@@ -44,9 +46,12 @@ mod topics;
 
 pub use acls::{MAX_ACL_FIELD_BYTES, MAX_ACLS, check_new_acl};
 pub use alter_partition::{AlterPartitionResult, ProposedIsr, alter_partition};
+pub use best_log::{
+    ReplicaLogReport, ReplicaLogReports, ReportedLogs, elect_best_logs, exclude_damaged,
+};
 pub use brokers::{
     BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput, RegistrationResult,
-    check_broker_epoch, fence, heartbeat, register, register_alone, unregister,
+    check_broker_epoch, fence, fence_earlier_runs, heartbeat, register, register_alone, unregister,
 };
 pub use clients::{QUOTA_ENTITIES, alter_quotas, alter_scram};
 pub use configs::{ConfigChange, ConfigOp, alter_configs, replace_configs};

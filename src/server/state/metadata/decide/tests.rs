@@ -132,9 +132,9 @@ fn kip_966_a_broker_with_whole_logs_stays_eligible_and_another_does_not() {
 }
 
 #[test]
-fn the_last_leader_leads_again_when_nobody_has_whole_logs_and_says_so() {
+fn an_only_replica_leads_again_without_whole_logs_and_says_so() {
     let mut rig = ControllerFixture::with_brokers(2);
-    rig.topic("t", &[&[1, 2]], 1);
+    rig.topic("t", &[&[1]], 1);
     for broker in [2, 1] {
         let again = rig.new_incarnation(broker, None);
         rig.register(&again).expect("nobody was heard");

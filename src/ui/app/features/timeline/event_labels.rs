@@ -122,6 +122,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
         } => format!("{transactional_id} aborted"),
         HangingAborted { .. } => format!("{place} hanging transaction aborted"),
         ReplicaRenewed { .. } => format!("{place} replica rebuilt"),
+        MetadataRestored { .. } => format!("{who} metadata restored"),
         SnapshotWritten { .. } => format!("{who} wrote a snapshot"),
         SnapshotFetched { .. } => format!("{who} fetched a snapshot"),
         SnapshotDamaged { .. } => format!("{who} snapshot damaged"),

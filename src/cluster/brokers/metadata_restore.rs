@@ -1,0 +1,48 @@
+//! Replaces damaged metadata logs before their brokers start. `ClusterDisks` in `klar-broker` has the rules.
+
+use klar_base::ids::BrokerId;
+use klar_broker::{BrokerOpenError, ClusterDisks};
+use klar_model::{Durability, EventKind};
+use klar_storage::{Disk, RealDisk};
+
+use super::BrokerSupervisor;
+
+impl BrokerSupervisor {
+    /// Call it before the first broker is launched.
+    ///
+    /// # Errors
+    /// A metadata log cannot be read or replaced.
+    pub fn restore_all_metadata(&mut self) -> Result<(), BrokerOpenError> {
+        for (id, event) in self.disks().restore_all_metadata()? {
+            self.report_restored(id, event);
+        }
+        Ok(())
+    }
+
+    /// Call it before a broker of a running cluster is launched again.
+    pub(super) fn restore_metadata(&mut self, id: BrokerId) -> Result<(), BrokerOpenError> {
+        if let Some(event) = self.disks().restore_metadata(id)? {
+            self.report_restored(id, event);
+        }
+        Ok(())
+    }
+
+    fn report_restored(&mut self, id: BrokerId, event: EventKind) {
+        tracing::info!("broker {id}: {}", event.sentence());
+        self.events.push((Some(id), event));
+    }
+
+    fn disks(&self) -> ClusterDisks<'_> {
+        let roster = &self.config.roster;
+        let with_files = match self.config.durability {
+            Durability::Memory => &[][..],
+            Durability::Os | Durability::Batch => &roster.brokers,
+        };
+        let disk = |id: &BrokerId| (*id, Box::new(RealDisk::default()) as Box<dyn Disk>);
+        ClusterDisks {
+            data_dir: &self.config.dir,
+            voters: &roster.voters,
+            disks: with_files.iter().map(disk).collect(),
+        }
+    }
+}
