@@ -18,8 +18,6 @@
 //! an internal error. Consumers get no batches that compaction has emptied; where no record follows removed offsets,
 //! they get a commit marker without a producer.
 
-use std::sync::Arc;
-
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::Isolation;
@@ -34,6 +32,7 @@ use super::fetch_from_follower::redirect_to_rack;
 use super::fetch_log::{
     VisibleRecords, first_batch, first_compressed, read_log_for_fetch, visible_records,
 };
+use super::fetch_partitions::parse_fetch_partitions;
 use super::fetch_response::{build_fetch_response, track_waiting_fetch};
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
@@ -281,48 +280,6 @@ fn diverging_epoch(
     let (epoch, end) = ended.ok_or(ErrorCode::OffsetOutOfRange)?;
     let results = epoch.0 < requested.last_fetched_epoch || end.0 < requested.fetch_offset;
     Ok(results.then_some((epoch, end)))
-}
-
-/// The partitions that a request fetches, and those it removes from its session. Topic names are shared, not copied per
-/// partition.
-fn parse_fetch_partitions(
-    node: &BrokerNode,
-    replicas: &ReplicaManager,
-    request: &FetchRequest,
-    by_id: bool,
-) -> (Vec<RequestedPartition>, Vec<(FetchTopicRef, i32)>) {
-    let named = |name: &str, id: TopicId| {
-        if by_id {
-            FetchTopicRef::Id(id)
-        } else {
-            let known = node
-                .image
-                .topic_by_name(name)
-                .and_then(|t| replicas.topics.get(&t.id));
-            FetchTopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
-        }
-    };
-    let mut wanted = Vec::new();
-    for topic in &request.topics {
-        let name = named(&topic.topic, topic.topic_id);
-        wanted.extend(topic.partitions.iter().map(|partition| RequestedPartition {
-            topic: name.clone(),
-            partition: partition.partition,
-            fetch_offset: partition.fetch_offset,
-            max_bytes: partition.partition_max_bytes,
-            leader_epoch: partition.current_leader_epoch,
-            last_fetched_epoch: partition.last_fetched_epoch,
-            log_start: partition.log_start_offset,
-            is_denied: false,
-            high_watermark: partition.high_watermark,
-        }));
-    }
-    let mut forgotten = Vec::new();
-    for topic in &request.forgotten_topics_data {
-        let name = named(&topic.topic, topic.topic_id);
-        forgotten.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
-    }
-    (wanted, forgotten)
 }
 
 fn new_fetch_session_id(node: &mut BrokerNode) -> i32 {

@@ -38,6 +38,7 @@ mod fetch;
 mod fetch_bytes;
 mod fetch_from_follower;
 mod fetch_log;
+mod fetch_partitions;
 mod fetch_response;
 pub(crate) mod fetch_wakeups;
 mod find_coordinator;

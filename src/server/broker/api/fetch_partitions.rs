@@ -1,0 +1,54 @@
+//! Lists the partitions that a Fetch request names.
+//!
+//! Differs from Apache Kafka: nothing known.
+
+use std::sync::Arc;
+
+use klar_base::ids::TopicId;
+use klar_protocol::messages::fetch::FetchRequest;
+
+use crate::fetch_sessions::{FetchTopicRef, RequestedPartition};
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+
+/// The partitions that a request fetches, and those it removes from its session. Topic names are shared, not copied per
+/// partition.
+pub(super) fn parse_fetch_partitions(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
+    request: &FetchRequest,
+    by_id: bool,
+) -> (Vec<RequestedPartition>, Vec<(FetchTopicRef, i32)>) {
+    let named = |name: &str, id: TopicId| {
+        if by_id {
+            FetchTopicRef::Id(id)
+        } else {
+            let known = node
+                .image
+                .topic_by_name(name)
+                .and_then(|t| replicas.topics.get(&t.id));
+            FetchTopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
+        }
+    };
+    let mut wanted = Vec::new();
+    for topic in &request.topics {
+        let name = named(&topic.topic, topic.topic_id);
+        wanted.extend(topic.partitions.iter().map(|partition| RequestedPartition {
+            topic: name.clone(),
+            partition: partition.partition,
+            fetch_offset: partition.fetch_offset,
+            max_bytes: partition.partition_max_bytes,
+            leader_epoch: partition.current_leader_epoch,
+            last_fetched_epoch: partition.last_fetched_epoch,
+            log_start: partition.log_start_offset,
+            is_denied: false,
+            high_watermark: partition.high_watermark,
+        }));
+    }
+    let mut forgotten = Vec::new();
+    for topic in &request.forgotten_topics_data {
+        let name = named(&topic.topic, topic.topic_id);
+        forgotten.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
+    }
+    (wanted, forgotten)
+}
