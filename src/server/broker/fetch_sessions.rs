@@ -32,6 +32,8 @@ pub enum FetchTopicRef {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestedPartition {
     pub topic: FetchTopicRef,
+    /// The name of a topic that is requested by id, if the broker knew it. A session keeps it after the topic's deletion.
+    pub name_of_id: Option<Arc<str>>,
     pub partition: i32,
     pub fetch_offset: i64,
     pub max_bytes: i32,
@@ -380,14 +382,16 @@ impl CachedFetchSession {
             .contains_key(&(wanted.topic.clone(), wanted.partition))
     }
 
-    fn insert(&mut self, requested: RequestedPartition) {
+    fn insert(&mut self, mut requested: RequestedPartition) {
         let key = (requested.topic.clone(), requested.partition);
         match self.positions.get(&key) {
             Some(position) => {
-                self.entries
-                    .get_mut(position)
-                    .expect("every position has an entry")
-                    .requested = requested;
+                let entry = self.entries.get_mut(position);
+                let entry = entry.expect("every position has an entry");
+                if requested.name_of_id.is_none() {
+                    requested.name_of_id = entry.requested.name_of_id.take();
+                }
+                entry.requested = requested;
             }
             None => {
                 let position = self.next_position;
@@ -443,6 +447,7 @@ mod tests {
     fn requested(partition: i32, fetch_offset: i64) -> RequestedPartition {
         RequestedPartition {
             topic: FetchTopicRef::Name("t".into()),
+            name_of_id: None,
             partition,
             fetch_offset,
             max_bytes: 1024,

@@ -3,7 +3,8 @@
 //! A response carries whole batches, starting with the one that contains the offset. The first batch is returned even
 //! if it exceeds the limits. Sessions follow KIP-227. A fetch that finds less than `min_bytes` waits until there is
 //! more or `max_wait_ms` has passed. If `min_bytes` is more than its partitions may return, it always waits that long.
-//! From version 12 on, the response names the epoch at which the logs diverge (KIP-595).
+//! From version 12 on, the response names the epoch at which the logs diverge (KIP-595). A session that holds the id
+//! of a topic that was deleted and created again gets INCONSISTENT_TOPIC_ID (KIP-516).
 //!
 //! A fetch with a replica id reads up to the log end and reports the follower's position to the leader. A fetch of the
 //! metadata topic goes to the quorum (`quorum_log`).
@@ -32,7 +33,7 @@ use super::fetch_from_follower::redirect_to_rack;
 use super::fetch_log::{
     VisibleRecords, first_batch, first_compressed, read_log_for_fetch, visible_records,
 };
-use super::fetch_partitions::parse_fetch_partitions;
+use super::fetch_partitions::{is_topic_recreated, parse_fetch_partitions};
 use super::fetch_response::{build_fetch_response, track_waiting_fetch};
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
@@ -350,6 +351,9 @@ pub(super) fn read_fetch_partitions(
                     }
                     Err(result) => *result,
                 }
+            }
+            Err(_) if is_topic_recreated(node, requested) => {
+                PartitionFetchResult::failed(ErrorCode::InconsistentTopicId)
             }
             Err(error) => PartitionFetchResult::unknown(error),
         };

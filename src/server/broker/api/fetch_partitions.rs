@@ -1,10 +1,10 @@
-//! Lists the partitions that a Fetch request names.
+//! Lists the partitions that a Fetch request names, and recognizes those whose topic was recreated.
 //!
 //! Differs from Apache Kafka: nothing known.
 
 use std::sync::Arc;
 
-use klar_base::ids::TopicId;
+use klar_base::ids::{PartitionIndex, TopicId};
 use klar_protocol::messages::fetch::FetchRequest;
 
 use crate::fetch_sessions::{FetchTopicRef, RequestedPartition};
@@ -33,8 +33,10 @@ pub(super) fn parse_fetch_partitions(
     let mut wanted = Vec::new();
     for topic in &request.topics {
         let name = named(&topic.topic, topic.topic_id);
+        let known = replicas.topics.get(&topic.topic_id).filter(|_| by_id);
         wanted.extend(topic.partitions.iter().map(|partition| RequestedPartition {
             topic: name.clone(),
+            name_of_id: known.map(|known| Arc::clone(&known.name)),
             partition: partition.partition,
             fetch_offset: partition.fetch_offset,
             max_bytes: partition.partition_max_bytes,
@@ -51,4 +53,17 @@ pub(super) fn parse_fetch_partitions(
         forgotten.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
     }
     (wanted, forgotten)
+}
+
+/// Whether the partition's topic was deleted, and one with another id now has its name and this partition (KIP-516).
+pub(super) fn is_topic_recreated(node: &BrokerNode, requested: &RequestedPartition) -> bool {
+    let name = requested.name_of_id.as_deref();
+    let Some(topic) = name.and_then(|name| node.image.topic_by_name(name)) else {
+        return false;
+    };
+
+    requested.topic != FetchTopicRef::Id(topic.id)
+        && topic
+            .partition(PartitionIndex(requested.partition))
+            .is_some()
 }

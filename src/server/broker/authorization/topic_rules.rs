@@ -125,7 +125,11 @@ pub(crate) fn mark_denied_partitions(
     for partition in partitions {
         let name = match &partition.topic {
             FetchTopicRef::Name(name) => Some(&**name),
-            FetchTopicRef::Id(id) => image.topic(*id).map(|topic| topic.name.as_str()),
+            FetchTopicRef::Id(id) => match image.topic(*id) {
+                Some(topic) => Some(topic.name.as_str()),
+                // The error for a deleted topic reveals whether its name exists again.
+                None => partition.name_of_id.as_deref(),
+            },
         };
         partition.is_denied = if is_from_follower {
             !check.needs(ClusterAction, Cluster, CLUSTER_RESOURCE_NAME)

@@ -234,7 +234,7 @@ fn trap_04_a_recreated_topic_has_a_new_id_and_the_old_one_fails() {
     next.topics.clear();
     (next.session_id, next.session_epoch) = (session, 1);
     let response = ask!(rig, connection, Fetch, 15, next, FetchResponse);
-    assert_eq!(response.responses[0].partitions[0].error_code, 100);
+    assert_eq!(response.responses[0].partitions[0].error_code, 103);
     next.session_epoch = 2;
     let response = ask!(rig, connection, Fetch, 12, next, FetchResponse);
     assert_eq!(response.error_code, 106, "names in a session of ids");
@@ -282,6 +282,31 @@ fn trap_05_whole_batches_from_the_one_that_holds_the_offset() {
         );
         assert!(of(1).is_empty(), "and then no other");
     }
+}
+
+#[test]
+fn a_fetch_session_finds_its_topic_id_inconsistent_once_the_partition_exists_again() {
+    let mut rig = TestBroker::new();
+    let connection = rig.connect();
+    let mut request = fetch_request("", 0, 0);
+    request.topics[0].topic_id = rig.create("t", 2, &[]);
+    let mut second = request.topics[0].partitions[0].clone();
+    second.partition = 1;
+    request.topics[0].partitions.push(second);
+    request.session_epoch = 0;
+    request.session_id = ask!(rig, connection, Fetch, 13, request, FetchResponse).session_id;
+
+    // Each request names the partitions again, when their id no longer leads to a name.
+    let mut next_errors = |rig: &mut TestBroker| {
+        request.session_epoch += 1;
+        let response = ask!(rig, connection, Fetch, 13, request, FetchResponse);
+        let partitions = response.responses[0].partitions.iter();
+        Vec::from_iter(partitions.map(|partition| partition.error_code))
+    };
+    rig.delete("t");
+    assert_eq!(next_errors(&mut rig), [100, 100]);
+    rig.create("t", 1, &[]);
+    assert_eq!(next_errors(&mut rig), [103, 100]);
 }
 
 #[test]

@@ -151,6 +151,7 @@ impl<'a> ErrorFacts<'a> {
             UnknownTopicOrPartition | UnknownTopicId => {
                 vec![self.topic_change(), self.refused_auto_creation()]
             }
+            InconsistentTopicId => vec![self.topic_change()],
             OffsetOutOfRange => vec![
                 self.requested_offset(),
                 self.log_change().or_else(|| self.last_write(ring)),
