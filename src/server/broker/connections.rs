@@ -2,6 +2,7 @@
 
 mod acknowledged;
 mod idle;
+mod sessions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

@@ -11,7 +11,7 @@
 
 use klar_protocol::WireReader;
 use klar_protocol::messages::join_group::JoinGroupRequest;
-use klar_state::group::{GroupError, GroupReply, LeavingMember};
+use klar_state::group::{GroupError, GroupReply, GroupShard, LeavingMember};
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};
@@ -41,7 +41,7 @@ pub(super) fn handle(
         Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
     if request.member_id.is_empty() && request.group_instance_id.is_none() {
-        remove_abandoned_member(broker, context, index, &request.group_id);
+        remove_abandoned_members(broker, context, index, &request.group_id);
     }
     let joined = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.join(caller, &request, context.version)
@@ -67,26 +67,59 @@ pub(super) fn handle(
     }
 }
 
-/// librdkafka gives up its member id after it was frozen, and joins anew on the same connection. The time that a stall or
-/// a hold has added to the old member's session would only make the new one wait.
-fn remove_abandoned_member(broker: &mut Broker, context: &RequestContext, index: i32, group: &str) {
-    let Some(member) = session_member(broker, context.connection, group) else {
+/// librdkafka gives up its member id when it has had no response for a session timeout, and joins anew. The time that a
+/// stall or a hold has added to the old member's session would only make the new one wait.
+fn remove_abandoned_members(
+    broker: &mut Broker,
+    context: &RequestContext,
+    index: i32,
+    group: &str,
+) {
+    let abandoned = broker.groups.read_group_shard(index, 0, |shard| {
+        abandoned_members(broker, context, shard, group)
+    });
+    let Ok((abandoned, _)) = abandoned else {
         return;
     };
-    let is_postponed = broker.groups.read_group_shard(index, 0, |shard| {
-        shard.is_session_postponed(context.now, group, member)
-    });
-    if !matches!(is_postponed, Ok((true, _))) {
+    if abandoned.is_empty() {
         return;
     }
 
-    let leaving = [LeavingMember {
-        member_id: member.to_owned(),
+    let leaving = Vec::from_iter(abandoned.into_iter().map(|member_id| LeavingMember {
+        member_id,
         instance_id: None,
         reason: Some("it joins as a new member after a stall or a pause".to_owned()),
-    }];
+    }));
     // If this cannot be written, the join fails too.
     let _left = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.leave(caller, group, &leaving)
     });
+}
+
+/// The members that the client of a new member has given up.
+fn abandoned_members(
+    broker: &Broker,
+    context: &RequestContext,
+    shard: &GroupShard,
+    group: &str,
+) -> Vec<String> {
+    // A client that was frozen itself joins on its old connection.
+    if let Some(member) = session_member(broker, context.connection, group)
+        && shard.is_session_postponed(context.now, group, member)
+    {
+        return vec![member.to_owned()];
+    }
+
+    // If the broker was frozen, the heartbeat has timed out, and the client has closed that connection. Only its client
+    // id and host remain to recognize it by, so a member is taken only if its session would have expired.
+    let Some(connection) = broker.connections.get(context.connection) else {
+        return Vec::new();
+    };
+    let host = connection.client_host();
+    let mut overdue = shard.overdue_members(context.now, group, connection.client_id(), &host);
+    if !overdue.is_empty() {
+        let connected = broker.connections.connected_members(group);
+        overdue.retain(|member| !connected.contains(member.as_str()));
+    }
+    overdue
 }

@@ -906,6 +906,51 @@ fn a_member_that_joins_anew_loses_only_the_time_that_a_stall_added() {
 }
 
 #[test]
+fn a_consumer_that_reconnects_after_a_long_stall_does_not_wait_for_its_former_member() {
+    // The session timeout is 10 s. A connection is only half closed while the requests in it are handled.
+    for (stall_ms, is_half_closed, is_removed) in [
+        (25_000, false, true),
+        (25_000, true, true),
+        (3_000, false, false),
+    ] {
+        let (mut cluster, coordinator) = TestCluster::with_group();
+        let member = cluster.member(coordinator);
+        let connections = cluster.snapshot(coordinator).connections;
+        let synced = connections
+            .iter()
+            .find(|connection| connection.successes("SyncGroup") > 0);
+        let old = synced.unwrap().id;
+
+        cluster.with(coordinator, |broker, _| {
+            broker.on_long_stall(i64::unsigned_abs(stall_ms) * 1_000);
+        });
+        cluster.stall_ms(stall_ms);
+        // This heartbeat has waited in the socket, and the client has closed the connection behind it.
+        assert_eq!(cluster.heartbeat((coordinator, old), &member), 0);
+        cluster.with(coordinator, |broker, now| {
+            if is_half_closed {
+                broker.on_client_closed(now, old);
+            } else {
+                broker.on_disconnected(now, old);
+            }
+        });
+
+        let client = cluster.connect(coordinator);
+        let joined: JoinGroupResponse = ask!(
+            cluster,
+            client,
+            JoinGroup,
+            9,
+            join_request(""),
+            JoinGroupResponse
+        );
+        assert_eq!(joined.error_code, ErrorCode::MemberIdRequired.code());
+        let members = cluster.snapshot(coordinator).groups[0].members.len();
+        assert_eq!(members, usize::from(!is_removed), "{stall_ms}");
+    }
+}
+
+#[test]
 fn a_member_is_reported_when_its_last_connection_closes_and_stays_in_its_group() {
     let (mut cluster, coordinator) = TestCluster::with_group();
     let member = cluster.member(coordinator);

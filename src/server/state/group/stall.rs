@@ -18,6 +18,40 @@ impl GroupShard {
         })
     }
 
+    /// The members of one client id and host whose sessions would have expired by now without a stall or a pause. Static
+    /// members and those of the consumer protocol are left out, because they return to their old place.
+    pub fn overdue_members(
+        &self,
+        now: Time,
+        group: &str,
+        client_id: &str,
+        client_host: &str,
+    ) -> Vec<String> {
+        let Some(group) = self.groups.get(group) else {
+            return Vec::new();
+        };
+        let is_of_client = |id: &str| match &group.kind {
+            GroupKind::Classic(classic) => classic.members.get(id).is_some_and(|member| {
+                member.instance_id.is_none()
+                    && member.client_id == client_id
+                    && member.client_host == client_host
+            }),
+            GroupKind::Consumer(consumer) => consumer.members().get(id).is_some_and(|member| {
+                member.is_classic()
+                    && member.info.instance_id.is_none()
+                    && member.info.client_id == client_id
+                    && member.info.client_host == client_host
+            }),
+            GroupKind::Share(_) => false,
+        };
+
+        let postponed = group.postponed_sessions.iter();
+        postponed
+            .filter(|(id, added)| added.contains(&now) && is_of_client(id.as_str()))
+            .map(|(id, _)| id.clone())
+            .collect()
+    }
+
     /// Lets a member's session timeout begin anew, and the timeout of a rebalance that waits for it.
     pub fn hold_member(&mut self, now: Time, name: &str, id: &str) {
         let Some(group) = self.groups.get_mut(name) else {

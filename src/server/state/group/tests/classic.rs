@@ -372,6 +372,28 @@ fn a_stall_of_the_coordinator_extends_sessions_and_a_rebalance() {
 }
 
 #[test]
+fn a_member_is_overdue_for_its_own_client_once_only_a_stall_keeps_its_session() {
+    let mut fixture = ClassicFixture::new();
+    let mut clients = [Client::new("a"), Client::new("b")];
+    fixture.stable(&mut clients);
+    let group = fixture.shard.groups().keys().next().unwrap().clone();
+    let overdue = |fixture: &ClassicFixture, host: &str| {
+        fixture
+            .shard
+            .overdue_members(fixture.now, &group, "a", host)
+    };
+
+    fixture.shard.postpone_deadlines(200_000_000);
+    assert!(overdue(&fixture, "/127.0.0.1").is_empty());
+    fixture.advance_ms(200_000);
+    assert_eq!(
+        overdue(&fixture, "/127.0.0.1"),
+        [clients[0].member_id.as_str()]
+    );
+    assert!(overdue(&fixture, "/127.0.0.2").is_empty());
+}
+
+#[test]
 fn a_held_member_keeps_its_session_and_its_place_in_a_rebalance() {
     for (held_s, members) in [(200, 3), (0, 2)] {
         let mut fixture = ClassicFixture::new();
