@@ -44,8 +44,12 @@ pub const MAX_REQUEST_BYTES: u64 = 1024 * 1024;
 const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// How many chunks of record text may wait to be written.
 const TEXT_QUEUE_CAPACITY: usize = 4;
-/// The maximum number of concurrent control connections.
-const MAX_CONNECTIONS: usize = 16;
+/// How many requests are served at a time.
+const MAX_REQUESTS: usize = 16;
+/// How many connections are accepted at a time. Those beyond [`MAX_REQUESTS`] wait for their turn, except for probes.
+const MAX_CONNECTIONS: usize = 128;
+/// An empty line, with which a waiting client finds out whether klar still runs. Every version rejects it at once.
+pub const LIVENESS_PROBE: &[u8] = b"\n";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
@@ -204,6 +208,7 @@ impl ControlServer {
         };
         let viewers = viewers.map(Rc::new);
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let turns = Rc::new(Semaphore::new(MAX_REQUESTS));
         loop {
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
                 return;
@@ -214,8 +219,10 @@ impl ControlServer {
             };
             let requests = requests.clone();
             let viewers = viewers.clone();
+            let turns = Rc::clone(&turns);
             spawn_local(async move {
-                if let Err(error) = handle_connection(stream, viewers.as_deref(), requests).await {
+                let handled = handle_connection(stream, &turns, viewers.as_deref(), requests).await;
+                if let Err(error) = handled {
                     tracing::debug!("ctl: {error}");
                 }
                 drop(permit);
@@ -263,11 +270,21 @@ pub fn socket_path(dir: &Path) -> PathBuf {
 
 async fn handle_connection(
     stream: LocalStream,
+    turns: &Semaphore,
     viewers: Option<&AttachedViewers>,
     requests: mpsc::Sender<ClusterRequest>,
 ) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
     let mut lines = BufReader::new(reader.take(MAX_REQUEST_BYTES));
+
+    // Long commands may hold every turn, and their clients give up if their probes get no response.
+    let beginning = tokio::time::timeout(REQUEST_TIMEOUT, lines.fill_buf()).await??;
+    let _turn = if beginning == LIVENESS_PROBE {
+        None
+    } else {
+        Some(turns.acquire().await.map_err(io::Error::other)?)
+    };
+
     let mut line = String::new();
     tokio::time::timeout(REQUEST_TIMEOUT, lines.read_line(&mut line)).await??;
     if let (Some(viewers), Ok(request)) = (viewers, serde_json::from_str(&line)) {
@@ -290,9 +307,11 @@ async fn handle_connection(
                 })
             );
             let response = tokio::select! {
-                response = forward_request(control_request, &requests, &mut writer) => response?,
+                // A command whose client gave up while klar was suspended is not started afterwards.
+                biased;
                 // Stop waiting if the client disconnects: a command may block for as long as time is paused.
                 () = wait_for_disconnect(&mut client) => return Ok(()),
+                response = forward_request(control_request, &requests, &mut writer) => response?,
             };
             (response, stopping)
         }
