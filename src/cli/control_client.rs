@@ -1,20 +1,26 @@
 //! The client of the control socket. Each request has its own connection. The server is `klar_cluster::control`.
+//!
+//! Connecting, writing and reading all go through a `LivenessWatch`, so none of them hangs on a suspended klar.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use klar_cluster::control::{
-    ControlRequest, MAX_REQUEST_BYTES, ReceivedControlResponse, SocketRequest, socket_path,
+    ControlRequest, MAX_REQUEST_BYTES, ReceivedControlResponse, SocketRequest,
 };
 use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind};
 use klar_os::{LocalClient, connect};
 use serde_json::json;
 
 use super::error::CtlError;
+use super::liveness::{LivenessWatch, SHORT_SILENCE_TIMEOUT, SILENCE_TIMEOUT, WatchedReader};
 use super::print::{is_json, print_as_json, print_line, print_success};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
 const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
+
+/// The lines with which the running klar responds to one request.
+pub type ResponseReader = BufReader<WatchedReader>;
 
 /// Parses from bytes, as recordings do, so that both share one compiled deserializer for each snapshot type.
 pub fn parse_response<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, CtlError> {
@@ -80,8 +86,10 @@ pub fn stop(dir: &Path) -> Result<CommandSuccess, CtlError> {
     let (line, mut rest) = round_trip(dir, &ControlRequest::Run { command })?;
     let done = parse_outcome(&line)?;
     // The socket closes when the running klar exits.
-    let _ = rest.read_to_end(&mut Vec::new());
-    Ok(done)
+    match rest.read_to_end(&mut Vec::new()) {
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(CtlError::NoResponse(error)),
+        Ok(_) | Err(_) => Ok(done),
+    }
 }
 
 pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
@@ -107,7 +115,7 @@ pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
 pub fn round_trip(
     dir: &Path,
     request: &ControlRequest,
-) -> Result<(String, BufReader<LocalClient>), CtlError> {
+) -> Result<(String, ResponseReader), CtlError> {
     let mut response = send_request(dir, request)?;
     Ok((next_line(&mut response)?, response))
 }
@@ -116,15 +124,27 @@ pub fn round_trip(
 pub fn send_request(
     dir: &Path,
     request: &impl serde::Serialize,
-) -> Result<BufReader<LocalClient>, CtlError> {
+) -> Result<ResponseReader, CtlError> {
+    let stream = connect_and_send(dir, request)?;
+    let reader = LivenessWatch::new(dir, SILENCE_TIMEOUT).reader(stream);
+    reader.map(BufReader::new).map_err(CtlError::NoResponse)
+}
+
+/// Sends a request, and returns the bare connection, on which a call can block for good.
+pub fn connect_and_send(
+    dir: &Path,
+    request: &impl serde::Serialize,
+) -> Result<LocalClient, CtlError> {
     let text = request_line(request)?;
-    let stream = connect(&socket_path(dir));
-    let mut stream = stream.map_err(|cause| CtlError::NotRunning {
-        dir: dir.display().to_string(),
-        cause,
-    })?;
-    stream.write_all(&text).map_err(CtlError::NoResponse)?;
-    Ok(BufReader::new(stream))
+    let watch = LivenessWatch::new(dir, SILENCE_TIMEOUT);
+    let dir = dir.display().to_string();
+
+    let sent = watch.run(move |socket| -> Result<LocalClient, CtlError> {
+        let mut stream = connect(socket).map_err(|cause| CtlError::NotRunning { dir, cause })?;
+        stream.write_all(&text).map_err(CtlError::NoResponse)?;
+        Ok(stream)
+    });
+    sent.map_err(CtlError::NoResponse)?
 }
 
 /// The running klar would hang up on a longer line, and its sender could not tell whether it had been executed.
@@ -144,22 +164,22 @@ pub fn request_line(request: &impl serde::Serialize) -> Result<Vec<u8>, CtlError
     Ok(text)
 }
 
-pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
+pub fn next_line(response: &mut ResponseReader) -> Result<String, CtlError> {
     let mut line = String::new();
     response
         .read_line(&mut line)
         .map_err(CtlError::NoResponse)?;
     if line.is_empty() {
-        Err(CtlError::NoResponse(
-            std::io::ErrorKind::UnexpectedEof.into(),
-        ))
+        Err(CtlError::NoResponse(io::ErrorKind::UnexpectedEof.into()))
     } else {
         Ok(line)
     }
 }
 
 pub fn is_running_on(dir: &Path) -> bool {
-    connect(&socket_path(dir)).is_ok()
+    let watch = LivenessWatch::new(dir, SHORT_SILENCE_TIMEOUT);
+    // Connecting blocks only if a klar listens and accepts nobody.
+    watch.run(|socket| connect(socket).is_ok()).unwrap_or(true)
 }
 
 /// Makes a path absolute, because the running klar may have another working directory.

@@ -41,10 +41,16 @@ impl CtlError {
         CtlError::FailedWrite(failure, Box::new(FailedWrites::new(counts, 0)))
     }
 
+    /// Whether klar still listens but has responded to nothing for long, as when it is suspended.
+    pub fn is_unresponsive(&self) -> bool {
+        matches!(self, CtlError::NoResponse(error) if error.kind() == std::io::ErrorKind::TimedOut)
+    }
+
     /// Whether this is how a command that was following the cluster learns of its end.
     pub fn has_cluster_stopped(&self) -> bool {
         match self {
-            CtlError::NotRunning { .. } | CtlError::NoResponse(_) => true,
+            CtlError::NotRunning { .. } => true,
+            CtlError::NoResponse(_) => !self.is_unresponsive(),
             CtlError::Failed(failure) | CtlError::FailedWrite(failure, _) => {
                 failure.is(FailureKind::Stopping)
             }

@@ -8,7 +8,7 @@
 //! 1. [`main`] parses the line and calls the subcommand's module. `options` has the global options.
 //! 2. `serve` starts a cluster, and `window` shows one.
 //! 3. `control_client` sends requests to a running klar, `print` writes the results, and `error` describes failures.
-//!    Like `confirmation` and `value_parsers`, they import no command.
+//!    Like `liveness`, `confirmation` and `value_parsers`, they import no command.
 //! 4. `ctl` dispatches to one module per family of commands. `ctl/registry.rs` is a short one.
 //! 5. `attach`, `check`, `copy`, `sim` and `tools` can each be read alone.
 
@@ -33,6 +33,7 @@ mod group_departure;
 mod initial_topics;
 mod interrupt;
 mod listener_notices;
+mod liveness;
 mod options;
 #[cfg(feature = "plants")]
 mod plant;

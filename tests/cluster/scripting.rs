@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Output, Stdio};
 
+use klar_model::ActivityQuery;
 use serde_json::{Value, json};
 
 use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
@@ -525,6 +526,45 @@ fn wait_ready_outlasts_a_missing_directory_a_stale_socket_and_the_start_file() {
             );
         });
     }
+}
+
+#[cfg(unix)]
+#[test]
+fn wait_times_out_on_a_klar_that_listens_and_does_not_respond() {
+    let dir = fresh_dir();
+    let _suspended = std::os::unix::net::UnixListener::bind(dir.path().join("ctl.sock")).unwrap();
+
+    let mut ctl = command();
+    ctl.args(["ctl", "--json", "--data-dir"]).arg(dir.path());
+    let output = ctl
+        .args(["wait", "ready", "--timeout=1ms"])
+        .output()
+        .unwrap();
+    assert_fails(&output, "TIMEOUT");
+    assert_fails(&output, "may be suspended");
+}
+
+#[test]
+fn a_liveness_probe_gets_a_response_while_long_commands_hold_every_turn() {
+    let klar = serve("1");
+    run(&klar, "produce t --value v");
+    let request = json!({"ask": "activity", "query": ActivityQuery::default(), "follow": true});
+    let follow = |_| {
+        let mut stream = klar.connect_control();
+        stream.write_all(format!("{request}\n").as_bytes()).unwrap();
+        let mut lines = BufReader::new(stream);
+        lines.read_line(&mut String::new()).unwrap();
+        lines
+    };
+    let _followers = Vec::from_iter((0..16).map(follow));
+
+    let mut probe = klar.connect_control();
+    probe
+        .write_all(klar_cluster::control::LIVENESS_PROBE)
+        .unwrap();
+    let mut response = String::new();
+    BufReader::new(probe).read_line(&mut response).unwrap();
+    assert!(response.contains("NOT_UNDERSTOOD"), "{response}");
 }
 
 #[test]

@@ -1,16 +1,15 @@
 //! `klar ctl activity`: the lines of the window's Activity view.
 
-use std::io::{self, BufReader, ErrorKind, Write as _};
+use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
 use clap::Args;
 use jiff::{Timestamp, Zoned};
 use klar_cluster::control::{ActivityLineKind, ReceivedControlResponse, SocketRequest};
 use klar_model::{ActivityQuery, RunId, one_line, plain_json};
-use klar_os::LocalClient;
 use serde::Deserialize;
 
-use crate::cli::control_client::{next_line, parse_response, send_request};
+use crate::cli::control_client::{ResponseReader, next_line, parse_response, send_request};
 use crate::cli::error::{CLUSTER_STOPPED, CtlError, explain_older_klar};
 use crate::cli::print::is_json;
 use crate::cli::time_options::parse_timestamp;
@@ -76,7 +75,7 @@ pub fn run(dir: &Path, arguments: ActivityArguments) -> Result<(), CtlError> {
     }
 }
 
-fn print_lines(mut response: BufReader<LocalClient>) -> Result<(), CtlError> {
+fn print_lines(mut response: ResponseReader) -> Result<(), CtlError> {
     loop {
         let json = match parse_response(&next_line(&mut response)?)? {
             ReceivedControlResponse::Text(json) => json,

@@ -178,9 +178,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Snapshot => print_json(&snapshot_json(dir)?),
         CtlCommand::Stream => stream::run(dir),
         CtlCommand::Status => status::print(&fetch_snapshot(dir)?),
-        CtlCommand::Wait(arguments) => {
-            wait::run(dir, arguments).map_err(|error| summary::explain_timeout(dir, error))
-        }
+        CtlCommand::Wait(arguments) => wait::run(dir, arguments),
         CtlCommand::Activity(arguments) => activity::run(dir, arguments),
         CtlCommand::Summary => summary::print(&fetch_snapshot(dir)?),
         CtlCommand::Health => health::check(&fetch_snapshot(dir)?),

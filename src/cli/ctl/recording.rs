@@ -96,7 +96,13 @@ pub fn run(
         _ => return Err(unexpected()),
     };
     let mut output = AtomicFile::create(&file, true).map_err(unwritable)?;
-    io::copy(&mut response.by_ref().take(length), &mut output).map_err(unwritable)?;
+    match io::copy(&mut response.by_ref().take(length), &mut output) {
+        Ok(_) => {}
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+            return Err(CtlError::NoResponse(error));
+        }
+        Err(error) => return Err(unwritable(error)),
+    }
     // The result follows the last byte, so a truncated transfer fails here and leaves no file.
     let ReceivedControlResponse::Done(mut done) = parse_response(&next_line(&mut response)?)?
     else {

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klar_source::attached::protocol::{StreamGreeting, StreamRequest};
 
-use crate::cli::control_client::{next_line, send_request};
+use crate::cli::control_client::{connect_and_send, next_line, send_request};
 use crate::cli::error::CtlError;
 
 const CHUNK_BYTES: usize = 8 * 1024;
 
-/// Runs until standard input ends or the cluster stops.
+/// Runs until standard input ends, or the cluster stops or becomes unresponsive.
 pub fn run(dir: &Path) -> Result<(), CtlError> {
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
@@ -32,7 +32,7 @@ pub fn run(dir: &Path) -> Result<(), CtlError> {
             return Err(CtlError::Failed(failure));
         }
     };
-    let mut input = send_request(dir, &StreamRequest::StreamInput { viewer })?.into_inner();
+    let mut input = connect_and_send(dir, &StreamRequest::StreamInput { viewer })?;
     print(greeting.as_bytes())?;
     let lacks_input = Arc::new(AtomicBool::new(false));
     let is_empty = Arc::clone(&lacks_input);
@@ -47,7 +47,14 @@ pub fn run(dir: &Path) -> Result<(), CtlError> {
         // Dropping `input` then makes the cluster end the stream.
         is_empty.store(!has_read, Ordering::Release);
     });
-    while let Ok(chunk @ [_, ..]) = snapshots.fill_buf() {
+    loop {
+        let chunk = match snapshots.fill_buf() {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                return Err(CtlError::NoResponse(error));
+            }
+            Ok([]) | Err(_) => break,
+            Ok(chunk) => chunk,
+        };
         let length = chunk.len();
         print(chunk)?;
         snapshots.consume(length);

@@ -13,6 +13,7 @@ use klar_model::amounts::pluralize;
 use super::status::faults;
 use crate::cli::control_client::fetch_snapshot;
 use crate::cli::error::CtlError;
+use crate::cli::liveness::{LivenessWatch, SHORT_SILENCE_TIMEOUT};
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 /// When the current test began, in milliseconds since the Unix epoch. Fixtures set it for every command.
@@ -21,7 +22,7 @@ const TEST_START_VARIABLE: &str = "KLAR_TEST_START_MS";
 const MAX_LINES: usize = 10;
 /// The most refusals in the text, and likewise of each kind of problem.
 const MAX_CAUSE_LINES: usize = 20;
-/// A wait may have timed out because klar does not respond. A snapshot waits this long for a late broker.
+/// A snapshot waits this long for a late broker.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
@@ -36,14 +37,11 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
 
 /// Adds the summary to the error of a wait that has timed out.
 pub fn explain_timeout(dir: &Path, error: CtlError) -> CtlError {
-    if !matches!(&error, CtlError::Failed(failure) if failure.name == "TIMEOUT") {
-        return error;
-    }
-
+    let watch = LivenessWatch::new(dir, SHORT_SILENCE_TIMEOUT);
     let ((sender, snapshots), dir) = (mpsc::channel(), dir.to_owned());
     std::thread::spawn(move || sender.send(fetch_snapshot(&dir)).is_ok());
-    match snapshots.recv_timeout(SNAPSHOT_TIMEOUT) {
-        Ok(Ok(snapshot)) => {
+    match watch.receive(&snapshots, SNAPSHOT_TIMEOUT) {
+        Ok(Some(Ok(snapshot))) => {
             let lines = all_lines(&snapshot, test_start(&snapshot).unwrap_or_default());
             CtlError::WithSummary(Box::new(error), shortened(&lines))
         }

@@ -18,15 +18,18 @@ use klar_model::{
 use klar_start_file::parse_duration_ms;
 
 use super::consume::count_records;
+use super::summary::explain_timeout;
 use crate::cli::control_client::{fetch_snapshot, next_line, parse_outcome, send_request};
 use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::liveness::{LivenessWatch, SHORT_SILENCE_TIMEOUT};
 use crate::cli::print::print_success;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// While a group works through a backlog, its next record is looked up only this often.
 const BACKLOG_READ_INTERVAL: Duration = Duration::from_millis(250);
-/// However short the timeout is, the first check may take this long.
+/// However short the timeout is, the first check may take this long, provided that klar shows that it runs.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+const UNRESPONSIVE_STATE: &str = "klar did not respond; it may be suspended, as after Ctrl-Z";
 
 #[derive(Debug, Args)]
 pub struct WaitArguments {
@@ -102,26 +105,33 @@ pub fn run(
             std::thread::sleep(POLL_INTERVAL);
         }
     });
-    let mut state = "klar did not respond".to_owned();
-    let mut remaining = limit.max(FIRST_CHECK_TIMEOUT);
-    while let Ok(checked) = checks.recv_timeout(remaining) {
-        match checked {
+    let timed_out = |state: &str| {
+        let what = format!("after {limit:?}, {state}");
+        CtlError::Failed(Failure::new("TIMEOUT", what, ""))
+    };
+
+    let watch = LivenessWatch::new(dir, limit.max(SHORT_SILENCE_TIMEOUT));
+    let Ok(Some(mut checked)) = watch.receive(&checks, limit.max(FIRST_CHECK_TIMEOUT)) else {
+        return Err(timed_out(UNRESPONSIVE_STATE));
+    };
+    loop {
+        let state = match checked {
             Ok(sentence) => {
                 return print_success(&CommandSuccess {
                     sentence,
                     ..CommandSuccess::default()
                 });
             }
+            // klar may be resumed before the timeout.
+            Err(Failed(error)) if error.is_unresponsive() => UNRESPONSIVE_STATE.to_owned(),
             Err(Failed(error)) => return Err(error),
-            Err(Pending(present)) => state = present,
-        }
-        remaining = limit.saturating_sub(started.elapsed());
+            Err(Pending(state)) => state,
+        };
+        checked = match checks.recv_timeout(limit.saturating_sub(started.elapsed())) {
+            Ok(next) => next,
+            Err(_) => return Err(explain_timeout(dir, timed_out(&state))),
+        };
     }
-    Err(CtlError::Failed(Failure::new(
-        "TIMEOUT",
-        format!("after {limit:?}, {state}"),
-        "",
-    )))
 }
 
 struct ConditionChecker {
