@@ -17,6 +17,7 @@ mod consumers;
 mod copying;
 mod ctl;
 mod ctl_output;
+mod damaged_files;
 mod decoded_search;
 #[cfg(unix)]
 mod discovery;

@@ -94,6 +94,27 @@ fn a_broker_that_responds_before_it_has_caught_up_is_caught() {
 }
 
 #[test]
+fn outages_that_damage_one_broker_cost_no_record() {
+    let mut counters = SimCounters::default();
+    for seed in 1..=4 {
+        let report = run(&plan(seed, profile("outages")), TraceOptions::default());
+        assert!(report.passed(), "seed {seed}: {:?}", report.violations);
+        counters.merge(&report.counters);
+    }
+
+    for name in ["metadata restored", "tail lost", "log directory lost"] {
+        assert!(counters.get(name) > 0, "{name}: {counters:?}");
+    }
+}
+
+#[test]
+fn an_election_of_the_last_broker_to_register_is_caught() {
+    let case = PLANTED_BUGS.iter().find(|case| case.invariant == "E9");
+    let case = case.unwrap();
+    assert!((1..=case.budget).any(|seed| case.try_seed(seed).is_some()));
+}
+
+#[test]
 fn same_schedule_gives_the_same_run() {
     let schedule = plan(11, profile("swarm"));
     let hashes = [(); 2].map(|()| run(&schedule, TraceOptions::default()).hash);

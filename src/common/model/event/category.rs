@@ -82,8 +82,7 @@ impl EventCategory {
 impl EventKind {
     /// The event's category.
     pub fn group(&self) -> EventCategory {
-        use EventCategory::*;
-        use EventKind::*;
+        use {EventCategory::*, EventKind::*};
         match self {
             TopicCreated { .. }
             | TopicDeleted { .. }

@@ -3,7 +3,7 @@
 //! One request is in flight at a time: a due heartbeat first, then ISR proposals, lost replicas and a request for
 //! producer ids.
 
-use klar_base::ids::{BrokerEpoch, Offset, Time};
+use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use klar_model::Durability;
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::broker_registration::BrokerRegistrationResponse;

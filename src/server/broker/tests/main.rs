@@ -23,6 +23,7 @@ mod codecs;
 mod compaction;
 mod connections;
 mod consumer_groups;
+mod damaged_starts;
 mod disks;
 mod durability;
 mod election_wait;

@@ -25,6 +25,7 @@ use crate::world::queue::SimEvent;
 
 pub(crate) const PROFILE: &str = "outages";
 
+const PURPOSE: u64 = 80;
 /// The range of the time between two outages, in milliseconds.
 const BETWEEN_MS: std::ops::Range<i64> = 1_500..5_000;
 
@@ -34,7 +35,7 @@ pub(crate) fn plan(schedule: &mut SimSchedule, first_ms: i64, last_ms: i64) {
         schedule.durability = Durability::Batch;
     }
 
-    let rng = &mut stream(schedule.seed, 40);
+    let rng = &mut stream(schedule.seed, PURPOSE);
     let mut at_ms = first_ms + rng.random_range(0..BETWEEN_MS.start);
     while at_ms < last_ms {
         let fault = SimFault::Outage {

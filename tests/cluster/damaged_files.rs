@@ -1,0 +1,98 @@
+//! Starts the program on a directory in which files were deleted or cut while it was not running.
+
+use std::fs::{self, OpenOptions};
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use crate::program::{Klar, LONGER_SESSION, command, ctl, eventually, fresh_dir};
+
+const METADATA: &str = "__cluster_metadata-0";
+const RECORDS: usize = 30;
+
+fn start(dir: &TempDir, brokers: &str) -> Klar {
+    let path = dir.path().to_str().unwrap();
+    let options = ["--port", "0", "--data-dir", path, "--brokers", brokers];
+    Klar::with(&[&options[..], &[LONGER_SESSION]].concat())
+}
+
+fn start_with_records(dir: &TempDir, brokers: &str) -> Klar {
+    let klar = start(dir, brokers);
+    ctl(
+        &klar,
+        &format!("topics create t --partitions 1 --replication-factor {brokers}"),
+    );
+    ctl(&klar, &format!("produce t --count {RECORDS} --value sold"));
+    klar
+}
+
+fn cut_tail(log: &Path) {
+    let segment = log.join("00000000000000000000.log");
+    let file = OpenOptions::new().write(true).open(segment).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 37).unwrap();
+}
+
+fn wait_for_all_records(klar: &Klar) {
+    eventually("every record is read", || {
+        let output = klar.ctl(&["consume", "t"]);
+        let lines = output.stdout.split(|byte| *byte == b'\n');
+        (lines.filter(|line| !line.is_empty()).count() == RECORDS).then_some(())
+    });
+}
+
+#[test]
+fn a_deleted_broker_directory_and_a_cut_replica_cost_no_record() {
+    let dir = fresh_dir();
+    assert!(start_with_records(&dir, "3").terminate().success());
+    fs::remove_dir_all(dir.path().join("broker-1")).unwrap();
+
+    let klar = start(&dir, "3");
+    wait_for_all_records(&klar);
+    let events = ctl(&klar, "events");
+    assert!(
+        events.contains("Copied the metadata log from broker"),
+        "{events}"
+    );
+    klar.kill();
+
+    cut_tail(&dir.path().join("broker-2/t-0"));
+    let klar = start(&dir, "3");
+    wait_for_all_records(&klar);
+    let events = ctl(&klar, "events");
+    assert!(events.contains("t-0 recovered to log end"), "{events}");
+}
+
+#[test]
+fn a_start_that_cuts_metadata_says_so_and_does_not_rule_out_a_loss() {
+    let dir = fresh_dir();
+    start_with_records(&dir, "1").kill();
+    // A slow run could have checkpointed the last record, and the start would then refuse the log.
+    let _ = fs::remove_file(dir.path().join("broker-1/recovery-point-offset-checkpoint"));
+    cut_tail(&dir.path().join("broker-1").join(METADATA));
+
+    let events = ctl(&start(&dir, "1"), "events");
+    assert!(
+        events.contains(&format!("{METADATA} recovered to log end")),
+        "{events}"
+    );
+    assert!(events.contains("records may be lost"), "{events}");
+}
+
+#[test]
+fn the_refusal_of_the_only_metadata_log_names_a_repair() {
+    let dir = fresh_dir();
+    assert!(start_with_records(&dir, "1").terminate().success());
+    cut_tail(&dir.path().join("broker-1").join(METADATA));
+
+    let mut serve = command();
+    serve
+        .args(["serve", "--port", "0", "--data-dir"])
+        .arg(dir.path());
+    let output = serve.output().unwrap();
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success());
+    assert!(
+        message.contains("restore the data directory from a backup"),
+        "{message}"
+    );
+}
