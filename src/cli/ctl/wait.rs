@@ -111,8 +111,11 @@ pub fn run(
     };
 
     let watch = LivenessWatch::new(dir, limit.max(SHORT_SILENCE_TIMEOUT));
-    let Ok(Some(mut checked)) = watch.receive(&checks, limit.max(FIRST_CHECK_TIMEOUT)) else {
-        return Err(timed_out(UNRESPONSIVE_STATE));
+    let first_limit = limit.max(FIRST_CHECK_TIMEOUT);
+    let mut checked = match watch.receive(&checks, first_limit) {
+        Ok(Some(checked)) => checked,
+        Ok(None) => return Err(timed_out("klar runs, but has not finished the first check")),
+        Err(_) => return Err(timed_out(UNRESPONSIVE_STATE)),
     };
     loop {
         let state = match checked {

@@ -65,6 +65,12 @@ impl LogIntegrity {
         }
     }
 
+    /// Call it if committed metadata may be lost, and whole topics with it.
+    pub fn on_metadata_lost(&mut self) {
+        self.was_intact_at_start = false;
+        self.set_intact(false);
+    }
+
     /// The logs count as intact again once all brokers have joined, because the elections after a loss are then over.
     pub fn set_intact(&mut self, is_intact: bool) {
         self.is_intact = is_intact;

@@ -28,6 +28,12 @@ impl BrokerSupervisor {
     }
 
     fn report_restored(&mut self, id: BrokerId, event: EventKind) {
+        if let EventKind::MetadataRestored {
+            is_complete: false, ..
+        } = event
+        {
+            self.log_integrity.on_metadata_lost();
+        }
         tracing::info!("broker {id}: {}", event.sentence());
         self.events.push((Some(id), event));
     }

@@ -437,6 +437,8 @@ pub enum EventKind {
     /// A broker's metadata log was replaced by a copy of another broker's, before it started.
     MetadataRestored {
         source: BrokerId,
+        /// Whether enough voters were intact to know that the copy has everything that was committed.
+        is_complete: bool,
         /// Where its own files were moved, if it had any.
         aside: Option<String>,
         cause: String,

@@ -148,9 +148,20 @@ pub enum BrokerOpenError {
     /// No other broker has a copy that could replace the log. It is left untouched.
     #[error(
         "the metadata log in {path} cannot be read at offset {offset}: {why}. No other broker has a complete copy, so \
-         restore the data directory from a backup, or move it away to start an empty cluster"
+         restore the data directory from a backup. To accept the loss of the metadata from that offset on, delete \
+         clean-stop and recovery-point-offset-checkpoint beside the log's folder"
     )]
     DamagedMetadata {
+        path: PathBuf,
+        offset: i64,
+        why: String,
+    },
+    /// As `DamagedMetadata`, for a log whose oldest records are missing. The rest means nothing without them.
+    #[error(
+        "the metadata log in {path} cannot be read at offset {offset}: {why}. No other broker has a complete copy, so \
+         restore the data directory from a backup, or move it away to start an empty cluster"
+    )]
+    NoMetadataSnapshot {
         path: PathBuf,
         offset: i64,
         why: String,

@@ -360,8 +360,7 @@ impl Broker {
     /// Declares that this broker starts as one of `brokers` brokers. If they are several, no other broker may be running.
     /// Call it before any other input.
     pub fn start_with_cluster(&mut self, brokers: usize) {
-        let was_clean = self.replicas.open_stats.was_shutdown_clean == Some(true);
-        self.control.start_with_cluster(brokers, was_clean);
+        self.control.start_with_cluster(brokers);
     }
 
     /// Begins a controlled shutdown, in which the controller moves this broker's leaderships to others. Finish it with

@@ -24,7 +24,7 @@ const LARGE_SYNC_BYTES: u64 = 4 * 1024 * 1024;
 /// The size at which [`SyncedLengths`] is cleared. Every large file is then synced by itself once.
 const MAX_REMEMBERED_FILES: usize = 16_384;
 /// How long acknowledged records may stay in the drive's cache.
-const DRIVE_CACHE_TIME: Duration = Duration::from_secs(1);
+const DRIVE_CACHE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Files to sync, and the token that the broker knows them by.
 #[derive(Debug)]
@@ -179,7 +179,7 @@ impl DriveCache {
         if self.due.is_none() {
             self.due = files
                 .first()
-                .map(|file| (now + DRIVE_CACHE_TIME, file.clone()));
+                .map(|file| (now + DRIVE_CACHE_TIMEOUT, file.clone()));
         }
     }
 
@@ -276,14 +276,14 @@ mod tests {
         let files = [dir.path().join("deleted-0").join("0.log")];
         let mut cache = DriveCache::default();
         let start = Instant::now();
-        let halfway = start + DRIVE_CACHE_TIME / 2;
+        let halfway = start + DRIVE_CACHE_TIMEOUT / 2;
 
         cache.on_quick_sync(start, &files);
         cache.on_quick_sync(halfway, &files);
         cache.flush_if_due(halfway);
-        assert_eq!(cache.time_left(halfway), Some(DRIVE_CACHE_TIME / 2));
+        assert_eq!(cache.time_left(halfway), Some(DRIVE_CACHE_TIMEOUT / 2));
 
-        cache.flush_if_due(start + DRIVE_CACHE_TIME);
+        cache.flush_if_due(start + DRIVE_CACHE_TIMEOUT);
         assert_eq!(cache.time_left(start), None);
         assert_eq!(cache.failure, None);
     }

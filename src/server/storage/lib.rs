@@ -78,8 +78,7 @@ pub use ports::{SavedPorts, SavedRegistryPort};
 pub use producers::{MarkerAppend, ProducerStateEntry, ProducerStateTable};
 pub use read::{IndexEntries, LocatedBatch};
 pub use retention::{
-    begin_replica_deletion, delete_dir, delete_replica, remove_renamed_dir, set_aside,
-    set_damaged_aside,
+    begin_replica_deletion, delete_dir, remove_renamed_dir, set_aside, set_damaged_aside,
 };
 pub use roster::BrokerRoster;
 pub use scan::DamagedRange;

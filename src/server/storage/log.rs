@@ -197,6 +197,10 @@ impl Log {
 
     /// The end of the last batch that is not known to be damaged.
     pub fn readable_end(&self) -> Offset {
+        if self.has_lost_files {
+            return self.log_start;
+        }
+
         let mut end = self.log_end();
         for damage in self.damaged_ranges().iter().rev() {
             if damage.below >= end {

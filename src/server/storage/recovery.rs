@@ -68,7 +68,7 @@ impl Log {
             is_dir_missing,
         };
         match mode {
-            LogOpenMode::Clean(state) if state.matches_files(&entries) => {
+            LogOpenMode::Clean(state) if state.is_whole() && state.matches_files(&entries) => {
                 recovery.open_clean(now, &entries, *state)?;
                 let report = RecoveryReport {
                     clean: true,
@@ -76,7 +76,7 @@ impl Log {
                 };
                 Ok((log, report))
             }
-            // Something changed the files since the clean stop: everything was synced then.
+            // Segments were missing already, or something has changed the files since. Everything was synced then.
             LogOpenMode::Clean(state) => {
                 let report = recovery.open_unclean(now, &entries, state.recovery_point)?;
                 Ok((log, report))
@@ -220,7 +220,10 @@ impl LogRecovery<'_> {
     fn check_log_start(&mut self, checkpointed: Option<Offset>, report: &mut RecoveryReport) {
         let log_start = self.log.log_start;
         let notice = match checkpointed {
-            None => LogNotice::StartLost { log_start },
+            None => {
+                report.rebuilt += 1;
+                LogNotice::StartLost { log_start }
+            }
             // Segments are deleted only after an attempt to checkpoint the log start.
             Some(from) if from < log_start => {
                 self.log.lost_start = Some(from);
@@ -233,7 +236,6 @@ impl LogRecovery<'_> {
             }
             Some(_) => return,
         };
-        report.rebuilt += 1;
         self.log.notices.push(notice);
     }
 
@@ -401,6 +403,16 @@ fn last_valid_end(
 }
 
 impl LogState {
+    /// Whether its segments cover every offset. A clean stop must not make a log with missing segments look intact.
+    fn is_whole(&self) -> bool {
+        let first = self.segments.first();
+        first.is_some_and(|first| first.base <= self.log_start)
+            && self
+                .segments
+                .windows(2)
+                .all(|pair| pair[0].end == pair[1].base)
+    }
+
     /// Whether the directory holds exactly the segments this state knows, each with its size.
     fn matches_files(&self, entries: &[DirEntryInfo]) -> bool {
         let on_disk = entries

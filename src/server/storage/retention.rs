@@ -370,14 +370,8 @@ pub fn set_damaged_aside(
     Ok(Some(aside))
 }
 
-/// Deletes a log directory as [`delete_dir`] does, and the damaged copy that was set aside for it.
-pub fn delete_replica(disk: &mut dyn Disk, dir: &Path, name: &str) -> Result<(), StorageError> {
-    delete_dir(disk, dir, name)?;
-    delete_dir(disk, &aside_path(dir, DAMAGED_SUFFIX), name)
-}
-
-/// As [`delete_replica`], but only renames the log's directory, which is much faster than removing it. Returns the path
-/// for [`remove_renamed_dir`]; `None` if there was no directory.
+/// Renames a log's directory for its deletion, which is much faster than removing it, and deletes the damaged copy that
+/// was set aside for it. Returns the path for [`remove_renamed_dir`]; `None` if there was no directory.
 pub fn begin_replica_deletion(
     disk: &mut dyn Disk,
     dir: &Path,

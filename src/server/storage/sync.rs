@@ -192,7 +192,7 @@ impl Log {
     pub fn end_close(&self) -> Result<LogState, StorageError> {
         self.sync.check_writable(&self.dir)?;
         Ok(LogState {
-            log_start: self.log_start,
+            log_start: self.lost_start.unwrap_or(self.log_start),
             recovery_point: self.sync.recovery_point,
             segments: self.segments.iter().map(|s| s.summary).collect(),
             epochs: self.epochs.clone(),

@@ -133,6 +133,24 @@ pub(crate) fn describe_archiving(group: &str, records: &str, cause: ArchiveCause
     )
 }
 
+pub(super) fn describe_restored_metadata(
+    source: BrokerId,
+    is_complete: bool,
+    aside: Option<&str>,
+    cause: &str,
+) -> String {
+    let mut text = format!("Copied the metadata log from broker {source}, because {cause}.");
+    if !is_complete {
+        text.push_str(
+            " Too few voters have an intact log, so the newest topics and settings may be lost.",
+        );
+    }
+    if let Some(path) = aside {
+        text.push_str(&format!(" The old log is in {path}."));
+    }
+    text
+}
+
 pub(super) fn describe_recovery(brokers: &[BrokerId], is_loss_possible: bool) -> String {
     let consequence = if is_loss_possible {
         "The newest records may be lost, for example if the machine lost power."

@@ -2,8 +2,8 @@
 
 use super::event_phrases::{
     broker_list, bytes, describe_archiving, describe_expired_locks, describe_expired_offsets,
-    describe_fencing, describe_lost_offsets, describe_power_loss, describe_recovery, offsets_of,
-    ports_are,
+    describe_fencing, describe_lost_offsets, describe_power_loss, describe_recovery,
+    describe_restored_metadata, offsets_of, ports_are,
 };
 use crate::amounts::{count, pluralize};
 use crate::{EventKind, named_brokers, one_line};
@@ -428,15 +428,10 @@ impl EventKind {
             }
             MetadataRestored {
                 source,
+                is_complete,
                 aside,
                 cause,
-            } => {
-                let kept = aside
-                    .iter()
-                    .map(|path| format!(" The old one is in {path}."));
-                let kept = String::from_iter(kept);
-                format!("Copied the metadata log from broker {source}, because {cause}.{kept}")
-            }
+            } => describe_restored_metadata(*source, *is_complete, aside.as_deref(), cause),
             SnapshotWritten {
                 offset,
                 bytes: size,

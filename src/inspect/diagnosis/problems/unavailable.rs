@@ -168,7 +168,7 @@ fn offline_problem(
     } else {
         (
             "no other broker has a copy that is in sync",
-            "Bring back the broker that was the last leader.",
+            "Bring back the broker that was the last leader. If it runs but has lost records, bring back all replicas, so that the best log is elected.",
         )
     };
     let partitions = pluralize(affected.len() as u64, "partition");

@@ -23,8 +23,8 @@ pub(super) struct AcknowledgedBatches(BTreeMap<(ProducerId, PartitionKey), VecDe
 
 impl AcknowledgedBatches {
     /// Returns whether the batch is new.
-    fn insert(&mut self, writer: (ProducerId, PartitionKey), end: Offset) -> bool {
-        let ends = self.0.entry(writer).or_default();
+    fn insert(&mut self, producer: (ProducerId, PartitionKey), end: Offset) -> bool {
+        let ends = self.0.entry(producer).or_default();
         if ends.contains(&end) {
             return false;
         }

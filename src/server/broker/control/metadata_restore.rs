@@ -100,8 +100,10 @@ impl ClusterDisks<'_> {
     /// # Errors
     /// Its log cannot be read or replaced, or was written by a newer klar.
     pub fn restore_metadata(&mut self, id: BrokerId) -> Result<Option<EventKind>, BrokerOpenError> {
-        let own = self.disks.iter().position(|(broker, _)| *broker == id);
-        let Some(own) = own.filter(|_| self.disks.len() > 1) else {
+        if self.disks.len() <= 1 {
+            return Ok(None);
+        }
+        let Some(own) = self.disks.iter().position(|(broker, _)| *broker == id) else {
             return Ok(None);
         };
         let log = self.inspect(own)?;
@@ -135,7 +137,7 @@ impl ClusterDisks<'_> {
 
         let root = self.data_dir;
         let disk = &mut *self.disks[at].1;
-        let (mut dir, _) = BrokerDir::open(disk, root, own.broker)?;
+        let (mut dir, mut last_run) = BrokerDir::open(disk, root, own.broker)?;
         dir.write_file(disk, QUORUM_STATE_FILE, &safe_vote(own, logs).encode())?;
 
         let source_dir = root.join(BrokerDir::name_for(best.broker));
@@ -145,8 +147,16 @@ impl ClusterDisks<'_> {
             METADATA_LOG_DIR,
             (&mut best.copy.clone(), &source_dir),
         )?;
+
+        // Opening the directory has removed the mark of a clean stop, which still holds for the other logs.
+        if last_run.clean {
+            let (mut states, _) = last_run.take_unopened();
+            states.remove(METADATA_LOG_DIR);
+            dir.write_clean_stop(disk, &states)?;
+        }
         Ok(Some(EventKind::MetadataRestored {
             source: best.broker,
+            is_complete,
             aside: aside.map(|path| path.display().to_string()),
             cause,
         }))
@@ -168,8 +178,9 @@ impl ClusterDisks<'_> {
     }
 
     fn inspect(&mut self, at: usize) -> Result<StoredMetadata, BrokerOpenError> {
-        let (broker, disk) = &mut self.disks[at];
-        let (broker, disk, root) = (*broker, &mut **disk, self.data_dir);
+        let root = self.data_dir;
+        let broker = self.disks[at].0;
+        let disk = &mut *self.disks[at].1;
         let mut copy = BrokerDir::copy_log_to_memory(disk, root, broker, METADATA_LOG_DIR)?;
         let (mut dir, mut last_run) = BrokerDir::open(&mut copy, root, broker)?;
 
@@ -214,7 +225,7 @@ fn find_damage(
     broker: BrokerId,
 ) -> Result<Option<String>, BrokerOpenError> {
     let found = match log.load_snapshot(disk, dir, MayDiscardLog::No) {
-        Err(BrokerOpenError::DamagedMetadata { .. }) => {
+        Err(BrokerOpenError::NoMetadataSnapshot { .. }) => {
             return Ok(Some("the local log lacked its oldest records".to_owned()));
         }
         found => found?,

@@ -144,7 +144,7 @@ impl MetadataLog {
             }
             None => "there is no snapshot of the earlier records".to_owned(),
         };
-        BrokerOpenError::DamagedMetadata {
+        BrokerOpenError::NoMetadataSnapshot {
             path: self.log().dir().to_owned(),
             offset: start.0,
             why: format!("the log begins here, and {why}"),

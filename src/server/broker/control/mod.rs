@@ -2,10 +2,10 @@
 //!
 //! [`ControlPlane`] owns the state. Reading order: `quorum_log` (the quorum and the metadata log), `controller`
 //! (decide, write, apply), `metadata_events` (the events that applied metadata emits), `registration` and `fencing`
-//! (heartbeats), `startup` (preferred leaders when a cluster starts), `forwarding` (requests that only the controller
+//! (heartbeats), `startup` (the elections when a whole cluster starts), `forwarding` (requests that only the controller
 //! handles), `election_wait` (Metadata responses during a failover), `metadata_log`, `metadata_snapshots`,
-//! `snapshot_file`, `snapshots` and `metadata_restore` (what is on disk). Steps that also change other parts of the broker are in
-//! `control_steps`.
+//! `snapshot_file`, `snapshots` and `metadata_restore` (what is on disk). Steps that also change other parts of the
+//! broker are in `control_steps`.
 
 pub(crate) mod controller;
 mod election_wait;
@@ -146,8 +146,9 @@ impl ControlPlane {
         random: &mut SmallRng,
         recovered: RecoveredControlState,
     ) -> ControlPlane {
-        // The logs hold everything that was acknowledged after a clean shutdown, or if each ack waited for a sync.
-        let logs_complete = recovered.clean_shutdown || config.durability == Durability::Batch;
+        // Only a clean stop records where the logs end. After a crash a cut one can look whole, even if each ack waited
+        // for a sync.
+        let logs_complete = recovered.clean_shutdown;
         let quorum = quorum_config(config, settings);
         ControlPlane {
             metadata_log: recovered.metadata_log,
@@ -225,6 +226,7 @@ impl ControlPlane {
             image: controller.map_or(&node.image, |c| &c.latest_image),
             settings: &node.settings,
             case_insensitive_fs: node.folds_case,
+            is_cluster_starting: self.startup.is_some(),
         }
     }
 

@@ -5,16 +5,18 @@
 //! controller elects each preferred leader as soon as it is in sync again, and the cluster waits a few seconds for that
 //! before it is ready.
 
-use klar_base::ids::{BrokerEpoch, Offset, Time};
+use klar_base::ids::{Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_state::metadata::MetadataImage;
 
 use super::ControlPlane;
 use crate::node::BrokerNode;
 
-/// How long replicas and preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over
-/// at the next regular check.
+/// How long replicas and preferred leaders are waited for once all brokers are back. One that has much to catch up with
+/// takes over at the next regular check.
 const CATCH_UP_MS: i64 = 3_000;
+/// How long the other brokers are waited for once this one has joined. Unclean elections wait that long too.
+const OTHER_BROKERS_TIMEOUT_MS: i64 = 10_000;
 
 /// The start of a whole cluster, until its partitions are ready.
 #[derive(Debug)]
@@ -25,7 +27,7 @@ pub(crate) struct ClusterStartup {
     log_end_at_start: Offset,
     /// The applied metadata offset at the last check.
     checked: Option<Offset>,
-    /// Set once all brokers are back.
+    /// Set once this broker has joined, and brought forward once all have.
     pub(super) deadline: Option<Time>,
 }
 
@@ -50,22 +52,13 @@ fn are_partitions_ready(image: &MetadataImage, elects_preferred: bool) -> bool {
 
 impl ControlPlane {
     /// Starts to track the startup of a cluster with this many brokers.
-    pub(crate) fn start_with_cluster(&mut self, brokers: usize, was_shutdown_clean: bool) {
-        if brokers <= 1 {
-            return;
-        }
-        self.startup = Some(ClusterStartup {
+    pub(crate) fn start_with_cluster(&mut self, brokers: usize) {
+        self.startup = (brokers > 1).then(|| ClusterStartup {
             brokers,
             log_end_at_start: self.metadata_log.log().log_end(),
             checked: None,
             deadline: None,
         });
-
-        // Only a clean stop records where the logs end, so after a crash a cut one can look whole. All replicas are
-        // about to be there, and comparing them costs one heartbeat.
-        if !was_shutdown_clean && !is_planted(PlantedBug::ElectsLastLeader) {
-            self.registration.previous_epoch = BrokerEpoch::NONE;
-        }
     }
 
     /// While the whole cluster starts: the offset before which registrations are from earlier runs.
@@ -89,6 +82,11 @@ impl ControlPlane {
         // An uncommitted end of the log may be truncated, and the new registrations take its place.
         let log_end = self.metadata_log.log().log_end();
         startup.log_end_at_start = startup.log_end_at_start.min(log_end);
+        if self.registration.has_joined {
+            let timeout = now.plus_ms(OTHER_BROKERS_TIMEOUT_MS);
+            startup.deadline.get_or_insert(timeout);
+        }
+
         let is_late = startup.deadline.is_some_and(|deadline| deadline <= now);
         let applied = Some(self.applied);
         let is_unchanged = std::mem::replace(&mut startup.checked, applied) == applied;
@@ -96,7 +94,8 @@ impl ControlPlane {
         if !is_late && (is_unchanged || !startup.all_brokers_registered(image)) {
             return false;
         }
-        startup.deadline.get_or_insert(now.plus_ms(CATCH_UP_MS));
+        let catch_up = now.plus_ms(CATCH_UP_MS);
+        startup.deadline = Some(startup.deadline.map_or(catch_up, |at| at.min(catch_up)));
         let is_enabled =
             node.config_flag("auto.leader.rebalance.enable") && !node.settings.is_strict;
         if is_late || are_partitions_ready(image, is_enabled) {
@@ -106,7 +105,7 @@ impl ControlPlane {
         is_enabled && self.is_controller()
     }
 
-    /// When the wait for preferred leaders ends.
+    /// When the wait for brokers, replicas and preferred leaders ends.
     pub(crate) fn startup_deadline(&self) -> Option<Time> {
         self.startup.as_ref()?.deadline
     }

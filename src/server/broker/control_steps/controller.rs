@@ -172,7 +172,7 @@ pub(crate) fn drive_controller(broker: &mut Broker, now: Time) {
     finish_controller_takeover(broker, now);
     fence_expired_brokers(broker, now);
     rebalance_leaders_if_due(broker, now);
-    elect_preferred_at_startup(broker, now);
+    elect_at_startup(broker, now);
 }
 
 /// Finishes, once, the work that earlier controllers left.
@@ -255,7 +255,11 @@ fn fence_expired_brokers(broker: &mut Broker, now: Time) {
     }
 }
 
-fn elect_preferred_at_startup(broker: &mut Broker, now: Time) {
+fn elect_at_startup(broker: &mut Broker, now: Time) {
+    if !broker.control.is_starting_with_cluster() {
+        return;
+    }
+
     if broker.control.advance_startup(&broker.node, now) {
         let records =
             decide::elect_preferred(broker.control.decision_inputs(&broker.node), |_| true);
@@ -265,6 +269,11 @@ fn elect_preferred_at_startup(broker: &mut Broker, now: Time) {
             &records,
             Some("a cluster starts with its preferred leaders"),
         );
+    }
+
+    if !broker.control.is_starting_with_cluster() && broker.control.is_controller() {
+        let records = decide::reconcile_partitions(broker.control.decision_inputs(&broker.node));
+        write_background_change(broker, now, &records, Some("no better replica has started"));
     }
 }
 

@@ -283,6 +283,11 @@ impl ReplicaManager {
         unsynced >= self.unsynced_limit(key) && !is_planted(PlantedBug::AcksUnsynced)
     }
 
+    /// Whether the partition's high watermark covers only synced records.
+    pub(super) fn waits_for_sync(&self, key: PartitionKey) -> bool {
+        self.unsynced_limit(key) == 1 && !is_planted(PlantedBug::AcksUnsynced)
+    }
+
     /// How many unsynced records of this partition make its acknowledgements wait for a sync.
     pub(super) fn unsynced_limit(&self, key: PartitionKey) -> i64 {
         let topic = self.topics.get(&key.0);

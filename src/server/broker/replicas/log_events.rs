@@ -70,9 +70,7 @@ impl ReplicaManager {
         }
 
         // These requests may wait for a sync that will never begin.
-        self.pending_wakeups
-            .ack_waiters
-            .extend(&partition.ack_waiters);
+        self.wake_ack_waiters(key);
         self.mark_lost_if_damaged(now, key);
     }
 }

@@ -1,6 +1,6 @@
 //! Describes this broker's logs to the controller, where an election depends on them (`decide/best_log` in `klar-state`).
 
-use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_state::metadata::PartitionImage;
 use klar_state::metadata::decide::{ReplicaLogReport, ReplicaLogReports};
@@ -24,22 +24,26 @@ impl ReplicaManager {
         image: &PartitionImage,
     ) {
         let me = node.config.id;
-        let is_eligible = image.leader.is_none() || image.elr.contains(&me);
-        if is_eligible && image.replicas.contains(&me) {
+        let is_candidate = image.leader.is_none() || image.elr.contains(&me);
+        if is_candidate && image.replicas.contains(&me) {
             self.candidacies.insert(key);
             self.has_new_log_reports |= image.awaits_best_log();
         } else {
             self.candidacies.remove(&key);
         }
 
-        // Until this run is registered, the ISR is that of the last one.
+        // Until this run is registered, the metadata describes the last one.
         let registered = node.image.broker(me).map(|broker| broker.epoch);
-        if image.isr.contains(&me)
-            && registered == node.epoch
-            && let Some(partition) = find_partition_mut(&mut self.topics, key)
-        {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
+            return;
+        };
+        if image.isr.contains(&me) && registered == node.epoch {
             partition.is_cut = false;
         }
+        if image.leader.is_some() {
+            partition.was_complete = false;
+        }
+        partition.was_complete |= image.leader.is_none() && counts_as_complete(image, me);
     }
 
     /// The logs to describe in a heartbeat: those that the controller must compare, and those that it must not elect.
@@ -55,12 +59,18 @@ impl ReplicaManager {
             let image = node.image.topic(key.0)?.partition(index)?;
             let log = describe_log(self.partition(*key)?, image.leader_epoch);
 
-            let counts_as_complete = image.elr.contains(&me) || image.last_known_elr.contains(&me);
-            let is_needed = image.awaits_best_log() || (counts_as_complete && !log.is_intact());
+            let is_needed =
+                image.awaits_best_log() || (counts_as_complete(image, me) && !log.is_intact());
             is_needed.then_some(((key.0, index), log))
         };
         self.candidacies.iter().filter_map(report).collect()
     }
+}
+
+/// Whether the metadata takes a replica to have every committed record.
+pub(super) fn counts_as_complete(image: &PartitionImage, broker: BrokerId) -> bool {
+    let lists = [&image.isr, &image.elr, &image.last_known_elr];
+    lists.iter().any(|list| list.contains(&broker))
 }
 
 fn describe_log(partition: &HostedPartition, leader_epoch: LeaderEpoch) -> ReplicaLogReport {
@@ -69,6 +79,7 @@ fn describe_log(partition: &HostedPartition, leader_epoch: LeaderEpoch) -> Repli
             leader_epoch,
             is_open: false,
             is_cut: false,
+            was_complete: false,
             has_holes: false,
             end: Offset::NONE,
             epochs: Vec::new(),
@@ -82,6 +93,7 @@ fn describe_log(partition: &HostedPartition, leader_epoch: LeaderEpoch) -> Repli
         leader_epoch,
         is_open: true,
         is_cut: partition.is_cut || end < log.log_end(),
+        was_complete: partition.was_complete,
         has_holes: is_lost(log),
         end,
         epochs: readable[readable.len().saturating_sub(MAX_REPORTED_EPOCHS)..].to_vec(),

@@ -6,8 +6,8 @@
 //!
 //! Reading order: `partition` (the state), `topics` (creating, changing and deleting topics), `roles` (leading and
 //! following), `follower_fetch` (applying what followers fetch), `proposals` (ISR changes), `lost` (damaged replicas),
-//! `log_reports` (logs that an election depends on), `flush` (durability), `maintenance` (retention), `cleaning` (compaction), `deletions`, and `checkpoint` (what the
-//! next start may trust).
+//! `log_reports` (logs that an election depends on), `flush` (durability), `maintenance` (retention), `cleaning`
+//! (compaction), `deletions`, and `checkpoint` (what the next start may trust).
 
 pub(crate) mod busy;
 mod checkpoint;

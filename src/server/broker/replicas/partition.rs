@@ -87,6 +87,8 @@ pub struct HostedPartition {
     pub reopening: Option<LogOpenMode>,
     /// Whether the log had lost its end when it was opened, and has not been in the ISR since.
     pub is_cut: bool,
+    /// Whether the metadata has counted it as complete since the partition last had a leader.
+    pub was_complete: bool,
     pub role: PartitionRole,
     pub leader_epoch: LeaderEpoch,
     pub high_watermark: Offset,
@@ -144,6 +146,7 @@ impl HostedPartition {
             log: Some(log),
             reopening: None,
             is_cut: false,
+            was_complete: false,
             role: PartitionRole::Idle,
             leader_epoch,
             held_back_bytes: 0,
@@ -168,6 +171,7 @@ impl HostedPartition {
             log: None,
             reopening,
             is_cut: false,
+            was_complete: false,
             role: PartitionRole::Idle,
             leader_epoch,
             high_watermark: Offset::ZERO,

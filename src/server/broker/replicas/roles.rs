@@ -8,14 +8,13 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
-use klar_base::plants::{PlantedBug, is_planted};
-use klar_model::{Durability, EventKind, LeaderAppends};
+use klar_model::LeaderAppends;
 use klar_replica::{
     LeaderAndIsrState, LeaderConfig, PartitionFollower, PartitionLeader, ReplicaFetcher,
     ReplicaLogView, ReplicaRegistration,
 };
 use klar_state::metadata::{LeaderRecovery, MetadataImage, PartitionImage};
-use klar_storage::{Log, LogOpenMode, delete_replica};
+use klar_storage::{Log, LogOpenMode};
 
 use super::partition::{HostedPartition, HostedTopic, PartitionRole, checkpoint_log_name};
 use super::{NewReadableData, ReplicaManager};
@@ -94,7 +93,7 @@ impl ReplicaManager {
     ) {
         self.open_replica(node, now, key);
         self.watch_for_first_ack(node, key, image);
-        let config = leader_config(node, key.0);
+        let config = leader_config(node, key.0, self.waits_for_sync(key));
         let me = node.config.id;
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
@@ -230,12 +229,8 @@ impl ReplicaManager {
         };
         drop(before.log);
         self.flushes.discard_partition_syncs(key);
-        let id = key.0;
-        if let Err(error) = delete_replica(&mut *node.disk, &dir, &format!("{id}-{}", key.1)) {
-            let path = dir.display().to_string();
-            let cause = format!("cannot remove the directory of a reassigned replica: {error}");
-            node.emit_event(EventKind::StorageFailed { path, cause });
-        }
+        let unique_name = format!("{}-{}", key.0, key.1);
+        self.deletions.delete_dir(node, &dir, &unique_name);
         self.remove_from_other_fetchers(key);
     }
 
@@ -351,7 +346,7 @@ impl ReplicaManager {
         bytes: usize,
     ) {
         // `flush.messages` can change while this broker leads.
-        let waits_for_sync = self.unsynced_limit(key) == 1 && !is_planted(PlantedBug::AcksUnsynced);
+        let waits_for_sync = self.waits_for_sync(key);
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
@@ -516,14 +511,13 @@ fn broker_registration(image: &MetadataImage, id: BrokerId) -> Option<ReplicaReg
     })
 }
 
-fn leader_config(node: &BrokerNode, id: TopicId) -> LeaderConfig {
+fn leader_config(node: &BrokerNode, id: TopicId, waits_for_sync: bool) -> LeaderConfig {
     let topic = node.image.topic(id);
     LeaderConfig {
         lag_time_max_ms: node.config_number("replica.lag.time.max.ms"),
         min_insync: topic.map_or(1, |topic| {
             node.settings.min_insync_replicas(&node.image, topic)
         }),
-        waits_for_sync: node.config.durability == Durability::Batch
-            && !is_planted(PlantedBug::AcksUnsynced),
+        waits_for_sync,
     }
 }

@@ -17,6 +17,7 @@ use klar_storage::{
 };
 
 use super::ReplicaManager;
+use super::log_reports::counts_as_complete;
 use super::partition::{HostedPartition, HostedTopic, PartitionRole, checkpoint_log_name};
 use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
@@ -383,8 +384,7 @@ impl ReplicaManager {
         partition.is_cut = !recovered.truncation_cause.is_empty();
 
         // A partition that was created while this broker was down has no directory either.
-        let complete = [&image.isr, &image.elr, &image.last_known_elr];
-        let was_complete = complete.iter().any(|list| list.contains(&node.config.id));
+        let was_complete = counts_as_complete(image, node.config.id);
         if recovered.truncated_bytes > 0 || (partition.is_cut && was_complete) {
             node.emit_event(EventKind::LogRecovered {
                 topic: name.to_owned(),

@@ -168,6 +168,21 @@ fn k6_one_damaged_metadata_log_costs_no_topic() {
 }
 
 #[test]
+fn a_topic_that_allows_unclean_elections_does_not_elect_the_quickest_broker_of_a_start() {
+    for damaged in BROKERS {
+        let mut cluster = with_records(Durability::Batch);
+        for id in BROKERS {
+            cluster.kill(id);
+        }
+        damage(&cluster, damaged, PARTITION, lose_dir);
+
+        cluster.set_settings(&[("unclean.leader.election.enable", "true")]);
+        start_all(&mut cluster);
+        wait_for_three_whole_replicas(&mut cluster);
+    }
+}
+
+#[test]
 fn a_last_leader_that_lost_its_records_waits_for_the_other_replicas() {
     let mut cluster = TestCluster::new(5, Durability::Batch);
     cluster.wait_until_all_live();

@@ -255,3 +255,22 @@ fn a_batch_hidden_in_a_damaged_record_is_ignored() {
     );
     assert_eq!(read_all(&mut disk, &mut log, Offset(0)).len(), 1);
 }
+
+#[test]
+fn missing_segments_are_still_known_after_a_clean_stop() {
+    for missing in 0..2 {
+        let (mut disk, mut log, _) = filled(cold(), 20);
+        let bases = Vec::from_iter(log.segment_states().map(|segment| segment.base_offset));
+        let state = log.close_clean(&mut disk).unwrap();
+        let name = format!("{:020}.log", bases[missing].0);
+        disk.remove(&dir().join(name)).unwrap();
+
+        let mut mode = LogOpenMode::Clean(Box::new(state));
+        for _ in 0..2 {
+            let (mut log, _) = open(&mut disk, cold(), mode);
+            let first_missing = log.damaged_ranges().first().map(|damage| damage.from);
+            assert_eq!(log.lost_start().or(first_missing), Some(bases[missing]));
+            mode = LogOpenMode::Clean(Box::new(log.close_clean(&mut disk).unwrap()));
+        }
+    }
+}

@@ -355,7 +355,7 @@ impl ClusterInvariants {
 }
 
 /// The metadata log is checked like any partition. Its leaders are the controllers.
-fn metadata_partition() -> SimPartitionName {
+pub(crate) fn metadata_partition() -> SimPartitionName {
     (METADATA_TOPIC.to_owned(), PartitionIndex(0))
 }
 

@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klar_base::METADATA_TOPIC;
-use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::ids::BrokerId;
 use klar_broker::ClusterDisks;
 use klar_model::Durability;
 use klar_protocol::records::batches;
@@ -16,11 +15,11 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
-use crate::checkers::invariants::{SimPartitionName, log_dir, segments};
+use crate::checkers::invariants::{SimPartitionName, log_dir, metadata_partition, segments};
 use crate::rng::stream;
 use crate::schedule::{ScheduledFault, SimFault, SimSchedule};
 use crate::world::SimWorld;
-use crate::world::node::DATA_DIR;
+use crate::world::node::{DATA_DIR, SimNode};
 use crate::world::queue::SimEvent;
 
 pub(crate) const PROFILE: &str = "outages";
@@ -69,6 +68,7 @@ impl SimWorld {
 
         if !spare.is_empty() {
             self.damage_files(damaged, &spare, has_only_copy);
+            self.damage_second_voter(damaged);
         }
 
         match self.cluster_disks(|disks| disks.restore_all_metadata()) {
@@ -101,7 +101,7 @@ impl SimWorld {
             return (spare, true);
         };
         let end = first.quorum.log_end;
-        let has_all = |node: &crate::world::node::SimNode| {
+        let has_all = |node: &SimNode| {
             let broker = node.broker.as_ref();
             broker.is_none_or(|broker| broker.applied_metadata() == end)
         };
@@ -125,7 +125,7 @@ impl SimWorld {
                 }
             }
         }
-        spare.insert((METADATA_TOPIC.to_owned(), PartitionIndex(0)));
+        spare.insert(metadata_partition());
         (spare, has_only_copy)
     }
 
@@ -149,6 +149,21 @@ impl SimWorld {
             if let Some((what, path)) = damage_log(&mut self.rng.disk, &mut disk, &dir) {
                 self.report_damage(what, &path);
             }
+        }
+    }
+
+    /// Damages the metadata log of the next broker too, if two voters are a minority.
+    fn damage_second_voter(&mut self, first: BrokerId) {
+        let voters = self.nodes[&first].voters();
+        let second = BrokerId(first.0 + 1);
+        if voters.len() <= 4 || !voters.contains(&second) {
+            return;
+        }
+
+        let mut disk = self.nodes[&second].disk.clone();
+        let dir = log_dir(second, &metadata_partition());
+        if let Some((what, path)) = damage_log(&mut self.rng.disk, &mut disk, &dir) {
+            self.report_damage(what, &path);
         }
     }
 

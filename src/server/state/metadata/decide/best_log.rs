@@ -5,7 +5,8 @@
 //! KIP-966 proposes. The descriptions are soft state, like the sessions.
 //!
 //! The last ISR, which `last_known_elr` keeps, had every committed record. While one of its members shows no loss, the
-//! election needs only the brokers that are running. Otherwise it waits for every replica, because any may be the best.
+//! election needs only its members and the brokers that are running. Otherwise it waits for every replica, because any may
+//! be the best.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,8 @@ pub struct ReplicaLogReport {
     pub is_open: bool,
     /// Whether it has lost its end, or all of its records.
     pub is_cut: bool,
+    /// Whether it had every committed record before it was cut. What is left of it is then still right.
+    pub was_complete: bool,
     /// Whether it has offsets that cannot be read.
     pub has_holes: bool,
     /// The end of its last readable batch.
@@ -109,7 +112,11 @@ pub fn elect_best_logs(
     let Some((_, own_logs)) = reported.0.get(&broker) else {
         return Vec::new();
     };
-    let is_running = |id| sessions.expires_at(id).is_some_and(|at| now < at);
+    // A broker that was unregistered has no session, and does not return.
+    let is_awaited = |id, partition: &PartitionImage| {
+        let session_end = sessions.expires_at(id);
+        session_end.is_some_and(|end| now < end || partition.last_known_elr.contains(&id))
+    };
 
     let elect = |key: &(TopicId, PartitionIndex)| {
         let partition = context.image.topic(key.0)?.partition(key.1)?;
@@ -122,12 +129,12 @@ pub fn elect_best_logs(
             match reported.current(context, id, *key, partition) {
                 Some(log) if log.is_open => logs.push((id, log)),
                 Some(_) => {}
-                None if is_running(id) || partition.last_known_elr.contains(&id) => return None,
+                None if is_awaited(id, partition) => return None,
                 None => {}
             }
         }
 
-        let best = best_log(partition, &logs)?;
+        let best = choose_leader(context, partition, &logs)?;
         change_partition(context, *key, |builder| {
             builder.election = ElectionMode::BestLog(best);
         })
@@ -136,7 +143,8 @@ pub fn elect_best_logs(
 }
 
 /// Chooses among the open logs, which are in the order of the replicas. Returns `None` if a missing one may be better.
-fn best_log(
+fn choose_leader(
+    context: DecisionContext,
     partition: &PartitionImage,
     logs: &[(BrokerId, &ReplicaLogReport)],
 ) -> Option<BrokerId> {
@@ -150,17 +158,20 @@ fn best_log(
     }
 
     // A log can lose its end without a trace, so a longer one wins even against a member of the last ISR.
-    let is_candidate = |log: &ReplicaLogReport| {
-        complete.is_none_or(|complete| {
-            !log.contradicts(complete) && (complete.has_holes || !log.has_holes)
-        })
-    };
-    let candidates = logs.iter().filter(|(_, log)| is_candidate(log));
+    let mut cut = logs.iter().map(|(_, log)| *log);
+    let reference = complete.or_else(|| cut.find(|log| log.was_complete));
+    let has_whole_member = complete.is_some_and(|complete| !complete.has_holes);
+    let candidates = logs.iter().filter(|(_, log)| {
+        let is_stale = reference.is_some_and(|reference| log.contradicts(reference));
+        let is_passed_over = log.has_holes && has_whole_member;
+        !is_stale && !is_passed_over
+    });
 
     // `max_by_key` returns the last of equals, which in reverse is the preferred leader.
-    let best = candidates
-        .rev()
-        .max_by_key(|(id, log)| (log.last_epoch(), log.end, log.is_intact(), was_in_sync(id)));
+    let best = candidates.rev().max_by_key(|(id, log)| {
+        let among_equals = (context.image.is_live(*id), log.is_intact(), was_in_sync(id));
+        (log.last_epoch(), log.end, among_equals)
+    });
     best.map(|(id, _)| *id)
 }
 
@@ -171,7 +182,7 @@ mod tests {
     use super::*;
 
     /// A partition on three brokers, and the reports that its controller has.
-    struct Recovery {
+    struct RestartedCluster {
         rig: ControllerFixture,
         reported: ReportedLogs,
     }
@@ -182,6 +193,7 @@ mod tests {
             leader_epoch: LeaderEpoch::NONE,
             is_open: true,
             is_cut: false,
+            was_complete: false,
             has_holes: false,
             end: Offset(end),
             epochs: epochs
@@ -208,9 +220,9 @@ mod tests {
         }
     }
 
-    impl Recovery {
+    impl RestartedCluster {
         /// All brokers have crashed while these were in sync.
-        fn after_crash(isr: &[i32]) -> Recovery {
+        fn after_crash(isr: &[i32]) -> RestartedCluster {
             let mut rig = ControllerFixture::with_brokers(3);
             rig.topic("t", &[&[1, 2, 3]], 1);
             for broker in (1..=3).filter(|broker| !isr.contains(broker)) {
@@ -221,7 +233,7 @@ mod tests {
             assert_eq!(rig.partition("t", 0).last_known_elr, ids(isr));
 
             let reported = ReportedLogs::default();
-            Recovery { rig, reported }
+            RestartedCluster { rig, reported }
         }
 
         fn register(&mut self, brokers: &[i32]) {
@@ -269,10 +281,10 @@ mod tests {
             ([cut(3), cut(5), cut(4)], 2),
         ] {
             for order in [[1, 2, 3], [3, 1, 2], [2, 3, 1]] {
-                let mut recovery = Recovery::after_crash(&[1, 2, 3]);
-                recovery.register(&order);
+                let mut cluster = RestartedCluster::after_crash(&[1, 2, 3]);
+                cluster.register(&order);
                 let leaders =
-                    order.map(|broker| recovery.report(broker, logs[broker as usize - 1].clone()));
+                    order.map(|broker| cluster.report(broker, logs[broker as usize - 1].clone()));
                 assert_eq!(leaders, [None, None, Some(id(best))], "{logs:?} {order:?}");
             }
         }
@@ -280,21 +292,21 @@ mod tests {
 
     #[test]
     fn a_last_leader_without_a_sign_of_loss_does_not_wait_for_brokers_that_are_down() {
-        let mut recovery = Recovery::after_crash(&[2]);
-        recovery.register(&[2]);
-        assert_eq!(recovery.report(2, whole(9)), Some(id(2)));
+        let mut cluster = RestartedCluster::after_crash(&[2]);
+        cluster.register(&[2]);
+        assert_eq!(cluster.report(2, whole(9)), Some(id(2)));
     }
 
     #[test]
     fn a_last_leader_that_is_cut_waits_for_every_replica_even_after_another_restart() {
-        let mut recovery = Recovery::after_crash(&[2]);
-        recovery.register(&[2]);
-        assert_eq!(recovery.report(2, cut(0)), None);
+        let mut cluster = RestartedCluster::after_crash(&[2]);
+        cluster.register(&[2]);
+        assert_eq!(cluster.report(2, cut(0)), None);
 
-        recovery.register(&[1, 2, 3]);
-        assert_eq!(recovery.report(2, whole(0)), None);
-        assert_eq!(recovery.report(1, whole(4)), None);
-        assert_eq!(recovery.report(3, whole(7)), Some(id(3)));
+        cluster.register(&[1, 2, 3]);
+        assert_eq!(cluster.report(2, whole(0)), None);
+        assert_eq!(cluster.report(1, whole(4)), None);
+        assert_eq!(cluster.report(3, whole(7)), Some(id(3)));
     }
 
     #[test]
@@ -302,25 +314,38 @@ mod tests {
         let continues = log(&[(0, 0), (1, 9)], 12);
         let never_committed = log(&[(0, 0), (1, 7)], 12);
         for (outside, best) in [(whole(12), 1), (continues, 1), (never_committed, 2)] {
-            let mut recovery = Recovery::after_crash(&[2]);
-            recovery.register(&[1, 2]);
-            assert_eq!(recovery.report(1, outside), None);
-            assert_eq!(recovery.report(2, whole(9)), Some(id(best)));
+            let mut cluster = RestartedCluster::after_crash(&[2]);
+            cluster.register(&[1, 2]);
+            assert_eq!(cluster.report(1, outside), None);
+            assert_eq!(cluster.report(2, whole(9)), Some(id(best)));
         }
     }
 
     #[test]
+    fn a_last_leader_with_a_torn_write_still_rules_out_records_that_were_never_committed() {
+        let mut cluster = RestartedCluster::after_crash(&[2]);
+        cluster.register(&[1, 2, 3]);
+        let torn = ReplicaLogReport {
+            was_complete: true,
+            ..cut(9)
+        };
+        cluster.report(1, log(&[(0, 0), (1, 7)], 12));
+        cluster.report(2, torn);
+        assert_eq!(cluster.report(3, whole(7)), Some(id(2)));
+    }
+
+    #[test]
     fn after_a_clean_stop_a_damaged_replica_leaves_the_election_to_an_intact_one() {
-        let mut recovery = Recovery::after_crash(&[1, 2, 3]);
+        let mut cluster = RestartedCluster::after_crash(&[1, 2, 3]);
         for broker in 1..=3 {
-            let mut again = recovery.rig.new_incarnation(broker, None);
-            again.previous_epoch = recovery.rig.epoch(broker);
-            recovery.rig.register(&again).expect("it is fenced");
+            let mut again = cluster.rig.new_incarnation(broker, None);
+            again.previous_epoch = cluster.rig.epoch(broker);
+            cluster.rig.register(&again).expect("it is fenced");
         }
 
-        assert_eq!(recovery.report(1, cut(8)), None);
-        assert_eq!(recovery.report(2, with_holes(9)), None);
-        assert_eq!(recovery.rig.partition("t", 0).elr, ids(&[3]));
-        assert_eq!(recovery.report(3, whole(9)), Some(id(3)));
+        assert_eq!(cluster.report(1, cut(8)), None);
+        assert_eq!(cluster.report(2, with_holes(9)), None);
+        assert_eq!(cluster.rig.partition("t", 0).elr, ids(&[3]));
+        assert_eq!(cluster.report(3, whole(9)), Some(id(3)));
     }
 }

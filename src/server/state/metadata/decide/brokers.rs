@@ -5,9 +5,8 @@
 //! register again (E6). A broker that is fenced or shutting down is in no ISR (E5).
 //!
 //! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966), so it leaves the
-//! ELR too. A broker reports its previous epoch exactly when everything it ever acknowledged is still in its logs:
-//! after a clean stop, or when each ack waited for a sync and the other brokers kept running. It reports the damage that
-//! it finds later in its heartbeats (`best_log`).
+//! ELR too. A broker reports its previous epoch only after a clean stop. It reports the damage that it finds in its logs
+//! afterwards in its heartbeats (`best_log`).
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};

@@ -81,11 +81,13 @@ impl<'a> LiveBrokers<'a> {
 
 impl TopicElectionConfig {
     pub fn for_topic(context: DecisionContext, topic: &TopicImage) -> TopicElectionConfig {
+        let allows_unclean = context
+            .settings
+            .allows_unclean_election(context.image, topic);
         TopicElectionConfig {
             min_insync: context.settings.min_insync_replicas(context.image, topic),
-            unclean: context
-                .settings
-                .allows_unclean_election(context.image, topic),
+            // A topic gives up records for availability, and not to let the quickest broker of a start lead.
+            unclean: allows_unclean && !context.is_cluster_starting,
         }
     }
 }

@@ -78,6 +78,8 @@ pub struct DecisionContext<'a> {
     pub settings: &'a BrokerSettings,
     /// Whether the file system ignores case, so that topics that differ only in case would share their directories.
     pub case_insensitive_fs: bool,
+    /// Whether all brokers are starting together, so that a replica that is not live is about to be.
+    pub is_cluster_starting: bool,
 }
 
 /// Why the controller rejects a request, with the message that Kafka's controller gives. `broker::api` maps it to an

@@ -53,6 +53,7 @@ impl ControllerFixture {
             image: &self.image,
             settings: &self.settings,
             case_insensitive_fs: false,
+            is_cluster_starting: false,
         }
     }
 

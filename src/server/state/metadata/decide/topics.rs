@@ -330,6 +330,7 @@ mod tests {
             image,
             settings: &settings,
             case_insensitive_fs: false,
+            is_cluster_starting: false,
         };
         create_topic(context, topic, TopicId([7; 16]))
     }
