@@ -7,6 +7,7 @@
 
 mod index_lookup;
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -282,7 +283,16 @@ impl Segment {
         let time = time_index::seal(&entries.time);
         replace(disk, &time_path, &time, SyncMode::No)
             .map_err(StorageError::io("write", &time_path))?;
+
         let path = segment_path(dir, base, OFFSET_INDEX_EXT);
+        if !self.damaged_ranges.is_empty() {
+            // Without this file, the next start scans the segment, and knows of the damage before any election.
+            self.unsaved = false;
+            return match disk.remove(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                removed => removed.map_err(StorageError::io("remove", &path)),
+            };
+        }
         let offset = offset_index::seal(&entries.offset, &self.summary);
         replace(disk, &path, &offset, SyncMode::No).map_err(StorageError::io("write", &path))?;
         self.unsaved = false;

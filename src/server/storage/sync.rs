@@ -191,10 +191,14 @@ impl Log {
     /// Returns what `LogOpenMode::Clean` needs, once everything is synced.
     pub fn end_close(&self) -> Result<LogState, StorageError> {
         self.sync.check_writable(&self.dir)?;
+
+        // A state that lacks a segment makes the next start recover the log, which finds the damage again.
+        let segments = self.segments.iter();
+        let intact = segments.filter(|segment| segment.damaged_ranges.is_empty());
         Ok(LogState {
             log_start: self.lost_start.unwrap_or(self.log_start),
             recovery_point: self.sync.recovery_point,
-            segments: self.segments.iter().map(|s| s.summary).collect(),
+            segments: intact.map(|segment| segment.summary).collect(),
             epochs: self.epochs.clone(),
             has_producers: self.producers.count() > 0,
         })

@@ -52,6 +52,7 @@ fn lose_tail(disk: &mut MemoryDisk, dir: &Path) {
 
 fn flip_a_bit(disk: &mut MemoryDisk, dir: &Path) {
     let first = segments(disk, dir).remove(0);
+    disk.sync(&first).unwrap();
     assert!(disk.flip_bit(&first, 65, 2));
 }
 
