@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{Offset, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::{Durability, EventKind};
 use klar_state::metadata::{MetadataRecord, TopicSettings};
@@ -280,17 +280,17 @@ impl ReplicaManager {
             .partition(key)
             .and_then(|partition| partition.log.as_ref());
         let unsynced = log.map_or(0, |log| end.0 - log.recovery_point().0);
-        unsynced >= self.unsynced_limit(key) && !is_planted(PlantedBug::AcksUnsynced)
+        unsynced >= self.unsynced_limit(key.0) && !is_planted(PlantedBug::AcksUnsynced)
     }
 
-    /// Whether the partition's high watermark covers only synced records.
-    pub(super) fn waits_for_sync(&self, key: PartitionKey) -> bool {
-        self.unsynced_limit(key) == 1 && !is_planted(PlantedBug::AcksUnsynced)
+    /// Whether the topic's high watermarks cover only synced records.
+    pub(super) fn waits_for_sync(&self, topic: TopicId) -> bool {
+        self.unsynced_limit(topic) == 1 && !is_planted(PlantedBug::AcksUnsynced)
     }
 
-    /// How many unsynced records of this partition make its acknowledgements wait for a sync.
-    pub(super) fn unsynced_limit(&self, key: PartitionKey) -> i64 {
-        let topic = self.topics.get(&key.0);
+    /// How many unsynced records of one of the topic's partitions make its acknowledgements wait for a sync.
+    pub(super) fn unsynced_limit(&self, topic: TopicId) -> i64 {
+        let topic = self.topics.get(&topic);
         topic.map_or(i64::MAX, |topic| {
             self.flushes.unsynced_limit(&topic.settings)
         })

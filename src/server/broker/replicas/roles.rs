@@ -93,7 +93,7 @@ impl ReplicaManager {
     ) {
         self.open_replica(node, now, key);
         self.watch_for_first_ack(node, key, image);
-        let config = leader_config(node, key.0, self.waits_for_sync(key));
+        let config = leader_config(node, key.0, self.waits_for_sync(key.0));
         let me = node.config.id;
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
@@ -346,7 +346,7 @@ impl ReplicaManager {
         bytes: usize,
     ) {
         // `flush.messages` can change while this broker leads.
-        let waits_for_sync = self.waits_for_sync(key);
+        let waits_for_sync = self.waits_for_sync(key.0);
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
@@ -396,7 +396,7 @@ impl ReplicaManager {
 
     fn update_partition_role(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
         let is_intact = self.advance_replica_recovery(node, now, key);
-        let unsynced_limit = self.unsynced_limit(key);
+        let unsynced_limit = self.unsynced_limit(key.0);
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };

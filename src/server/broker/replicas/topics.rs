@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_model::EventKind;
 use klar_model::amounts::pluralize;
-use klar_model::{Durability, EventKind};
 use klar_state::metadata::decide::is_internal;
 use klar_state::metadata::{ConfigResourceId, TopicSettings};
 use klar_storage::{
@@ -218,7 +218,7 @@ impl ReplicaManager {
         // Lower the checkpoint: a replica that came back starts empty, and a log may have lost synced data.
         let end = log.recovery_point();
         node.dir.lower_recovery_point(&mut *node.disk, name, end)?;
-        if crashed && node.config.durability == Durability::Batch {
+        if crashed && self.waits_for_sync(topic) {
             // A crash leaves bytes that were written and never synced: they are below the high watermark now.
             log.sync_now(&mut *node.disk)?;
         }
