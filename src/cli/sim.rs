@@ -38,8 +38,8 @@ pub struct SimArguments {
     #[arg(long, value_name = "S", default_value_t = 1)]
     from: u64,
     /// The workload: cluster, rot, replicas, groups, resets, compaction, transactions,
-    /// transactions-disk, shares, shared-ids, rests, paused-members, slow-links, swarm, calm, kills,
-    /// disk, net
+    /// transactions-disk, shares, shared-ids, rests, paused-members, slow-links, outages, swarm, calm,
+    /// kills, disk, net
     #[arg(long, value_name = "NAME", default_value = PROFILES[0].name, value_parser = parse_profile)]
     profile: SimProfile,
     /// Threads [default: one per core]

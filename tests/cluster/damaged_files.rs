@@ -59,7 +59,10 @@ fn a_deleted_broker_directory_and_a_cut_replica_cost_no_record() {
     let klar = start(&dir, "3");
     wait_for_all_records(&klar);
     let events = ctl(&klar, "events");
-    assert!(events.contains("t-0 recovered to log end"), "{events}");
+    assert!(
+        events.contains("bytes are left of a record batch"),
+        "{events}"
+    );
 }
 
 #[test]

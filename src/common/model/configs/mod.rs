@@ -195,7 +195,7 @@ pub const TOPIC_CONFIGS: &[TopicConfigDef] = &[
     topic("flush.messages", Long, AtLeast(1), &[("log.flush.interval.messages", 1)],
         "The write that leaves this many records unsynced waits for a sync. With durability batch, every write does."),
     topic("flush.ms", Long, AtLeast(0), &[("log.flush.interval.ms", 1), ("log.flush.scheduler.interval.ms", 1)],
-        "How long a record may stay unsynced. klar syncs at least every second, and with durability batch at once."),
+        "How long a record may stay unsynced. With durability os that is at most a second, and batch syncs at once."),
     topic_only("follower.replication.throttled.replicas", List, Replicas, Some(""),
         "Followers throttled to follower.replication.throttled.rate. klar does not throttle replication."),
     topic("index.interval.bytes", Int, AtLeast(0), &[("log.index.interval.bytes", 1)],

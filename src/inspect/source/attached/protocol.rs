@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 /// Both sides must have this format, because the window relies on every command and field that it knows. Raise it with
 /// any change to messages, commands or snapshots that the other side would refuse or misread.
-pub const STREAM_FORMAT: u32 = 17;
+pub const STREAM_FORMAT: u32 = 18;
 /// Named in the message about another format.
 pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
@@ -150,7 +150,7 @@ mod tests {
         ];
         assert_eq!(
             (STREAM_FORMAT, counts),
-            (17, [5, 107, 70]),
+            (18, [5, 107, 71]),
             "raise STREAM_FORMAT together with these counts"
         );
     }

@@ -76,7 +76,8 @@ fn leaders_stay_where_automatic_rebalancing_is_off_or_the_cluster_is_strict() {
     let off = [("auto.leader.rebalance.enable", "false")];
     let strict = [STRICT, ("controller.quorum.election.backoff.max.ms", "100")];
     for settings in [&off[..], &strict] {
-        let mut cluster = restarted(settings, TestCluster::kill);
+        // After a kill, the election of the best log already chooses the preferred one among equals.
+        let mut cluster = restarted(settings, TestCluster::stop);
         cluster.pass_ms(5_000);
         assert!(topics_led_by_others(&mut cluster, BrokerId(1)) > 0);
     }
