@@ -52,8 +52,8 @@ fn lose_tail(disk: &mut MemoryDisk, dir: &Path) {
 
 fn flip_a_bit(disk: &mut MemoryDisk, dir: &Path) {
     let first = segments(disk, dir).remove(0);
-    disk.sync(&first).unwrap();
-    assert!(disk.flip_bit(&first, 65, 2));
+    let byte = disk.read_at(&first, 65, 1).unwrap()[0];
+    disk.write_at(&first, 65, &[byte ^ 4]).unwrap();
 }
 
 const DAMAGES: [Damage; 6] = [
