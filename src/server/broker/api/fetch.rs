@@ -358,7 +358,9 @@ pub(super) fn read_fetch_partitions(
             Err(error) => PartitionFetchResult::unknown(error),
         };
         result.has_aborted_list |= limits.read_committed && !result.needs_immediate_response();
-        if let (Ok(id), Some(ErrorCode::CorruptMessage)) = (id, result.error) {
+        if let (Ok(id), Some(ErrorCode::CorruptMessage | ErrorCode::KafkaStorageError)) =
+            (id, result.error)
+        {
             replicas.report_log_events_untouched(node, now, (id, requested.partition));
         }
         if let (Ok(id), Some(_)) = (id, replica)
@@ -441,7 +443,7 @@ fn read_fetch_partition(
     let (batches, aborted) =
         match read_log_for_fetch(log, disk, read, is_follower, limits.read_committed) {
             Ok(found) => found,
-            Err(error) => return PartitionFetchResult::failed(error),
+            Err(error) => return PartitionFetchResult::failed(partition.client_read_error(error)),
         };
     PartitionFetchResult {
         read_from: Some(key),

@@ -224,7 +224,7 @@ impl HostedPartition {
             MAX_TIMESTAMP => log.offset_of_max_timestamp(disk, below, budget),
             time => log.offset_for_time(disk, time, below, budget),
         };
-        match found.map_err(|error| read_error_code(&error))? {
+        match found.map_err(|error| self.client_read_error(read_error_code(&error)))? {
             Some(found) if found.offset < committed => {
                 Ok((found.timestamp_ms, found.offset, found.leader_epoch))
             }

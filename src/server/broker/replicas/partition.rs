@@ -11,6 +11,7 @@ use std::sync::Arc;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_model::{LeaderAppends, TopicSnapshot};
+use klar_protocol::ErrorCode;
 use klar_replica::{PartitionFollower, PartitionLeader};
 use klar_state::metadata::TopicSettings;
 use klar_storage::{Log, LogConfig, LogOpenMode};
@@ -159,6 +160,18 @@ impl HostedPartition {
             ack_waiters: BTreeSet::new(),
             unconfirmed_markers: UnconfirmedMarkers::default(),
         }
+    }
+
+    /// The error for a client whose read has failed.
+    ///
+    /// Consumers give up at CORRUPT_MESSAGE. If another replica can take over, they get an error after which they retry.
+    pub fn client_read_error(&self, error: ErrorCode) -> ErrorCode {
+        let is_only_replica_in_sync =
+            matches!(&self.role, PartitionRole::Leader(leader) if leader.isr().count() == 1);
+        if error == ErrorCode::CorruptMessage && !is_only_replica_in_sync {
+            return ErrorCode::KafkaStorageError;
+        }
+        error
     }
 
     /// A partition whose log cannot be opened.

@@ -92,7 +92,7 @@ impl LeaderSharePartition {
         } else {
             // After acquired records, the next fetch reports the error.
             result.fetch_error = outcome.err().map(|error| match error {
-                ReadError::Corrupt { .. } => ErrorCode::CorruptMessage,
+                ReadError::Corrupt { .. } => partition.client_read_error(ErrorCode::CorruptMessage),
                 ReadError::OutOfRange { .. } | ReadError::Storage(_) => {
                     ErrorCode::KafkaStorageError
                 }

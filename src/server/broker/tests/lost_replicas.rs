@@ -116,6 +116,27 @@ fn a_damaged_leader_serves_the_rest_until_another_has_the_records_and_then_fetch
 }
 
 #[test]
+fn a_consumer_that_finds_the_damage_retries_at_the_intact_replica() {
+    let (mut cluster, damaged, others) = with_topic(2);
+    assert_eq!(cluster.produce(damaged, "orders", &["a record"]), (0, 0));
+    wait_for_isr(&mut cluster, damaged, 2);
+    cluster.stop(damaged);
+    flip_a_byte(&cluster, damaged, 70);
+    cluster.start(damaged);
+    wait_for_isr(&mut cluster, others[0], 2);
+    cluster.stop(others[0]);
+    cluster.start(others[0]);
+    cluster.wait_until_all_live();
+    wait_for_isr(&mut cluster, damaged, 2);
+    assert_eq!(cluster.leader(damaged, "orders"), Some(damaged));
+
+    assert_eq!(cluster.fetch(damaged, "orders").0, STORAGE_ERROR);
+    cluster.wait_for("the intact replica serves the record", |cluster| {
+        matches!(cluster.fetch(others[0], "orders"), (0, 1, _))
+    });
+}
+
+#[test]
 fn a_directory_that_was_deleted_is_fetched_again() {
     let (mut cluster, leader, others) = with_topic(3);
     assert_eq!(cluster.produce(leader, "orders", &["a", "b"]), (0, 0));
