@@ -179,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    /// The tick at which a wait is given up, if each probe ends with `is_alive` after `probe_ticks`.
+    /// The tick at which a wait ends, if each probe ends with `is_alive` after `probe_ticks`.
     fn last_tick(probe_ticks: u32, is_alive: bool) -> Option<u32> {
         let mut silence = SilenceCounter::default();
         let mut pending: Option<(u32, mpsc::Sender<bool>)> = None;

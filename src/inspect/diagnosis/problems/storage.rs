@@ -141,7 +141,8 @@ fn logs_problem(
     logs: &[AffectedLog<'_>],
 ) -> Option<DiagnosedProblem> {
     let (first, others) = logs.split_first()?;
-    let (name, broker) = (first.name(), first.broker);
+    let name = first.name();
+    let broker = first.broker;
     let (title, label, mut text, fix) = match first.problem {
         LogProblem::Damaged { offsets, cause } => (
             format!("The log of {name} is damaged"),

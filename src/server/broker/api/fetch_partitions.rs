@@ -33,7 +33,11 @@ pub(super) fn parse_fetch_partitions(
     let mut wanted = Vec::new();
     for topic in &request.topics {
         let name = named(&topic.topic, topic.topic_id);
-        let known = replicas.topics.get(&topic.topic_id).filter(|_| by_id);
+        let known = if by_id {
+            replicas.topics.get(&topic.topic_id)
+        } else {
+            None
+        };
         wanted.extend(topic.partitions.iter().map(|partition| RequestedPartition {
             topic: name.clone(),
             name_of_id: known.map(|known| Arc::clone(&known.name)),

@@ -96,7 +96,7 @@ fn remove_abandoned_members(
     });
 }
 
-/// The members that the client of a new member has given up.
+/// The earlier members of the same client, which the new member replaces.
 fn abandoned_members(
     broker: &Broker,
     context: &RequestContext,
