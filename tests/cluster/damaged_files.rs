@@ -26,6 +26,17 @@ fn start_with_records(dir: &TempDir, brokers: &str) -> Klar {
     klar
 }
 
+/// The message of a start that fails.
+fn refusal(dir: &TempDir) -> String {
+    let mut serve = command();
+    serve
+        .args(["serve", "--port", "0", "--data-dir"])
+        .arg(dir.path());
+    let output = serve.output().unwrap();
+    assert!(!output.status.success());
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
 fn cut_tail(log: &Path) {
     let segment = log.join("00000000000000000000.log");
     let file = OpenOptions::new().write(true).open(segment).unwrap();
@@ -87,15 +98,53 @@ fn the_refusal_of_the_only_metadata_log_names_a_repair() {
     assert!(start_with_records(&dir, "1").terminate().success());
     cut_tail(&dir.path().join("broker-1").join(METADATA));
 
-    let mut serve = command();
-    serve
-        .args(["serve", "--port", "0", "--data-dir"])
-        .arg(dir.path());
-    let output = serve.output().unwrap();
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success());
+    let message = refusal(&dir);
     assert!(
         message.contains("restore the data directory from a backup"),
         "{message}"
     );
+}
+
+#[test]
+fn swapped_broker_directories_are_refused_until_they_are_back() {
+    let dir = fresh_dir();
+    assert!(start_with_records(&dir, "3").terminate().success());
+    let swap = || {
+        for (from, to) in [
+            ("broker-1", "x"),
+            ("broker-2", "broker-1"),
+            ("x", "broker-2"),
+        ] {
+            fs::rename(dir.path().join(from), dir.path().join(to)).unwrap();
+        }
+    };
+
+    swap();
+    let message = refusal(&dir);
+    assert!(
+        message.contains("broker-1 belongs to broker 2"),
+        "{message}"
+    );
+
+    // The brokers' directories also know the cluster's id.
+    swap();
+    fs::remove_file(dir.path().join("meta")).unwrap();
+    wait_for_all_records(&start(&dir, "3"));
+}
+
+#[test]
+fn a_broker_directory_of_another_cluster_is_refused() {
+    let dir = fresh_dir();
+    assert!(start_with_records(&dir, "3").terminate().success());
+    let frozen = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/owner-1/owner");
+    fs::copy(frozen, dir.path().join("broker-1/owner")).unwrap();
+
+    let message = refusal(&dir);
+    assert!(
+        message.contains("broker-1 belongs to another cluster, MkU3OEVBNTcwNTJENDM2Qg"),
+        "{message}"
+    );
+
+    fs::remove_dir_all(dir.path().join("broker-1")).unwrap();
+    wait_for_all_records(&start(&dir, "3"));
 }

@@ -168,7 +168,7 @@ impl BrokerSupervisor {
         self.last_run += 1;
         self.time_control.reset_broker(id);
         let config = &self.config;
-        config.restrict_broker_dir(id);
+        config.prepare_broker_dir(id);
         let opened_at = member.ports.iter().map(ReservedPort::opened_at).min();
         let start = BrokerThreadConfig {
             config: BrokerConfig {

@@ -6,7 +6,7 @@ use klar_base::ids::BrokerId;
 use klar_model::Durability;
 use klar_os::{make_private_dir, restrict_to_owner};
 use klar_runtime::{InterceptorLink, StorageMode};
-use klar_storage::{BrokerDir, BrokerRoster, MemoryFiles, UnsyncedFiles};
+use klar_storage::{BrokerDir, BrokerIdentity, BrokerRoster, MemoryFiles, RealDisk, UnsyncedFiles};
 
 use crate::listeners::ListenerPlan;
 
@@ -26,13 +26,30 @@ pub struct SharedBrokerConfig {
 }
 
 impl SharedBrokerConfig {
-    /// The metadata log holds SCRAM keys, and the data directory may be one that other users can read.
-    pub(super) fn restrict_broker_dir(&self, id: BrokerId) {
+    pub(super) fn identity_of(&self, broker: BrokerId) -> BrokerIdentity {
+        BrokerIdentity {
+            cluster_id: self.cluster_id.clone(),
+            broker,
+        }
+    }
+
+    pub(super) fn prepare_broker_dir(&self, id: BrokerId) {
+        if self.durability == Durability::Memory {
+            return;
+        }
+
+        // The metadata log holds SCRAM keys, and the data directory may be one that other users can read.
         let dir = self.dir.join(BrokerDir::name_for(id));
-        if self.durability != Durability::Memory
-            && let Err(error) = make_private_dir(&dir).and_then(|()| restrict_to_owner(&dir))
-        {
+        if let Err(error) = make_private_dir(&dir).and_then(|()| restrict_to_owner(&dir)) {
             tracing::warn!("cannot close {} to other users: {error}", dir.display());
+        }
+
+        // A broker on a full disk still serves reads.
+        if let Err(error) = self
+            .identity_of(id)
+            .claim(&mut RealDisk::default(), &self.dir)
+        {
+            tracing::warn!("{error}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! The data directory: its lock, its cluster id, and the state in which the last run left the logs.
+//! The data directory: its lock, and the state in which the last run left the logs.
 //!
 //! One checkpoint holds the recovery points of all logs, and a clean stop leaves one file with the state of all logs,
 //! so that opening thousands of logs touches few files. The clean-stop file is removed before anything is written, so a
@@ -7,7 +7,6 @@
 //! These are the bodies of its files, inside the envelope of `format`:
 //!
 //! ```text
-//! meta                               cluster id text
 //! recovery-point-offset-checkpoint   per log: name text, recovery point i64
 //! clean-stop                         per log: name text, log start i64, recovery point i64, has producers u8,
 //!                                    epochs as in leader-epoch-checkpoint,
@@ -34,7 +33,6 @@ use super::retention::{DELETED_SUFFIX, delete_dir, set_damaged_aside};
 use super::segment::ignore_if_damaged;
 
 const LOCK_FILE: &str = ".lock";
-const IDENTITY_FILE: &str = "meta";
 const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const CLEAN_STOP_FILE: &str = "clean-stop";
 
@@ -99,47 +97,6 @@ fn lock_directory(root: &Path) -> Result<Option<File>, StorageError> {
             path: root.to_owned(),
         }),
         Err(TryLockError::Error(_)) => Ok(None),
-    }
-}
-
-/// The cluster that a data directory belongs to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterIdentity {
-    pub cluster_id: String,
-}
-
-impl ClusterIdentity {
-    /// Reads the directory's identity, or writes a new one.
-    pub fn load_or_create(
-        disk: &mut dyn Disk,
-        root: &Path,
-        new_cluster_id: impl FnOnce() -> String,
-    ) -> Result<ClusterIdentity, StorageError> {
-        disk.create_dir_all(root)
-            .map_err(StorageError::io("make", root))?;
-        let path = root.join(IDENTITY_FILE);
-        let bytes = read_file(disk, &path)?;
-        if let Some(bytes) = bytes {
-            let opened = format::open(format::MAGIC_IDENTITY, &bytes)
-                .and_then(|body| FieldReader::new(body).text().map(str::to_owned));
-            let cause = opened.as_ref().err().map(FormatError::to_string);
-            // Nothing else knows the cluster id, so a damaged one cannot be rebuilt.
-            return match ignore_if_damaged(Some(opened), &path)? {
-                Some(cluster_id) => Ok(ClusterIdentity { cluster_id }),
-                None => Err(StorageError::Damaged {
-                    path,
-                    cause: cause.unwrap_or_default(),
-                }),
-            };
-        }
-        let identity = ClusterIdentity {
-            cluster_id: new_cluster_id(),
-        };
-        let mut body = Vec::new();
-        put_text(&mut body, &identity.cluster_id);
-        let file = format::seal(format::MAGIC_IDENTITY, &body);
-        replace(disk, &path, &file, SyncMode::Yes).map_err(StorageError::io("write", &path))?;
-        Ok(identity)
     }
 }
 

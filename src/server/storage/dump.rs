@@ -17,6 +17,7 @@ use super::cleaner::MergeMarker;
 use super::disk::{Disk, RealDisk};
 use super::epochs::LeaderEpochCache;
 use super::format::{self, FieldReader, FormatError};
+use super::identity::BrokerIdentity;
 use super::offset_index;
 use super::partition_metadata;
 use super::ports::{SavedPorts, SavedRegistryPort};
@@ -77,6 +78,7 @@ pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), DumpError> {
             Some(format::MAGIC_RECOVERY_POINTS) => dump_recovery_points(&file, out)?,
             Some(format::MAGIC_CLEAN_STOP) => dump_clean_stop(&file, out)?,
             Some(format::MAGIC_IDENTITY) => dump_identity(&file, out)?,
+            Some(format::MAGIC_BROKER) => dump_broker_identity(&file, out)?,
             Some(format::MAGIC_ROSTER) => dump_roster(&file, out)?,
             Some(format::MAGIC_PORTS) => dump_ports(&file, out)?,
             Some(format::MAGIC_REGISTRY) => dump_registry_port(&file, out)?,
@@ -432,6 +434,18 @@ fn dump_registry_port(file: &[u8], out: &mut dyn Write) -> DumpResult {
     match SavedRegistryPort::from_file(file).map(|saved| saved.0) {
         Ok(Some(port)) => writeln!(out, "the schema registry is on, at port {port}").map(Ok),
         Ok(None) => writeln!(out, "the schema registry is off").map(Ok),
+        Err(error) => Ok(Err(error)),
+    }
+}
+
+fn dump_broker_identity(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match BrokerIdentity::from_file(file) {
+        Ok(owner) => writeln!(
+            out,
+            "broker {} of cluster {}",
+            owner.broker, owner.cluster_id
+        )
+        .map(Ok),
         Err(error) => Ok(Err(error)),
     }
 }

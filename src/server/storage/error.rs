@@ -28,6 +28,11 @@ pub enum StorageError {
     },
     #[error("{} is in use by another klar", path.display())]
     Locked { path: PathBuf },
+    #[error(
+        "{} belongs to {owner}. Put this broker's own directory back, or move this one away so that the broker fetches its replicas from the others",
+        path.display()
+    )]
+    ForeignDirectory { path: PathBuf, owner: String },
     #[error("{} is damaged: {cause}", path.display())]
     Damaged { path: PathBuf, cause: String },
     /// A sync failed: what was written since the one before may be lost although reads still show it.

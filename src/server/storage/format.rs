@@ -23,6 +23,7 @@ pub const MAGIC_PRODUCERS: &[u8; 8] = b"KLARPROD";
 pub const MAGIC_RECOVERY_POINTS: &[u8; 8] = b"KLARRECO";
 pub const MAGIC_CLEAN_STOP: &[u8; 8] = b"KLARSTOP";
 pub const MAGIC_IDENTITY: &[u8; 8] = b"KLARMETA";
+pub const MAGIC_BROKER: &[u8; 8] = b"KLARBROK";
 pub const MAGIC_ROSTER: &[u8; 8] = b"KLARROST";
 pub const MAGIC_CLEANED: &[u8; 8] = b"KLARCLEA";
 pub const MAGIC_MERGED: &[u8; 8] = b"KLARMERG";
