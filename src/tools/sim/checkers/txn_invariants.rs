@@ -59,15 +59,17 @@ impl<'a> TxnInvariants<'a> {
         let first_open = transactions.first_open(self.now, self.history.era, jumped_ahead_ms);
         let places = (0..).map(SimPartitionId).zip(&self.history.partitions);
         let places = places.filter(|(place, _)| !self.history.is_exempt(*place));
-        let firsts: BTreeMap<SimPartitionName, Offset> = places
-            .filter_map(|(place, name)| Some((name.clone(), *first_open.get(&place)?)))
+        let firsts: BTreeMap<SimPartitionName, _> = places
+            .filter_map(|(place, name)| Some((name.clone(), first_open.get(&place)?)))
             .collect();
         let late = self.overdue_since(phase);
         self.find_in_led_partitions(nodes, |broker, disk, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let stable = shown.last_stable;
             let own = shown.open_transactions.iter().map(|open| open.first);
-            let first = own.chain(firsts.get(&name).copied()).min();
+            // A replica that has fetched from the log start never saw a deleted first record, as in Apache Kafka.
+            let recorded = firsts.get(&name).and_then(|firsts| firsts.range(shown.log_start..).next());
+            let first = own.chain(recorded.copied()).min();
             let first = first.map(|first| first.max(shown.log_start));
             if stable > shown.high_watermark || first.is_some_and(|first| stable > first) {
                 let (high, index) = (shown.high_watermark, shown.index);

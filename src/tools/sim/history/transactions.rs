@@ -138,7 +138,7 @@ impl TransactionHistory {
         entry.is_some_and(|entry| entry.era == era && !entry.may_have_committed())
     }
 
-    /// For each partition, the first offset of the oldest transaction that is certainly open.
+    /// For each partition, the first offsets of the transactions that are certainly open.
     ///
     /// A new coordinator counts the timeout by the wall clock, as Apache Kafka does. `jumped_ahead_ms` returns how far that
     /// clock has jumped ahead since a given time. That counts even if the coordinator has not changed, which producers
@@ -148,16 +148,15 @@ impl TransactionHistory {
         now: Time,
         era: u32,
         jumped_ahead_ms: impl Fn(Time) -> i64,
-    ) -> BTreeMap<SimPartitionId, Offset> {
-        let mut found = BTreeMap::new();
+    ) -> BTreeMap<SimPartitionId, BTreeSet<Offset>> {
+        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
         let open = |entry: &&RecordedTransaction| {
             entry.era == era
                 && !entry.ended
                 && now.plus_ms(jumped_ahead_ms(entry.began)) < entry.open_until
         };
         for (partition, offset) in self.all.iter().filter(open).flat_map(|entry| &entry.first) {
-            let first = found.entry(*partition).or_insert(*offset);
-            *first = (*offset).min(*first);
+            found.entry(*partition).or_default().insert(*offset);
         }
         found
     }
