@@ -123,12 +123,15 @@ fn a_consumer_that_finds_the_damage_retries_at_the_intact_replica() {
     cluster.stop(damaged);
     flip_a_byte(&cluster, damaged, 70);
     cluster.start(damaged);
-    wait_for_isr(&mut cluster, others[0], 2);
-    cluster.stop(others[0]);
-    cluster.start(others[0]);
     cluster.wait_until_all_live();
+    wait_for_isr(&mut cluster, others[0], 2);
+    cluster.kill(others[0]);
+    cluster.wait_for("the damaged replica leads", |cluster| {
+        cluster.leader(damaged, "orders") == Some(damaged)
+    });
+    cluster.start(others[0]);
+    cluster.pass_ms(2_000);
     wait_for_isr(&mut cluster, damaged, 2);
-    assert_eq!(cluster.leader(damaged, "orders"), Some(damaged));
 
     assert_eq!(cluster.fetch(damaged, "orders").0, STORAGE_ERROR);
     cluster.wait_for("the intact replica serves the record", |cluster| {
