@@ -236,8 +236,10 @@ fn check_batch(
     check_epoch(header.leader_epoch, expected, epoch_before, rules)
 }
 
-/// Below the recovery point a batch must have exactly the cached epoch. Above it the cache may be older than the
-/// batches, but never newer. The cache has no epochs before the log start.
+/// A batch must have exactly the cached epoch. The cache has no epochs before the log start.
+///
+/// No checksum covers this field, and a flipped bit would make the log pass for the newest one. The checkpoint is written
+/// before an epoch's first batch and synced with it, so only unsynced batches can be ahead of it, after a power loss.
 fn check_epoch(
     found: LeaderEpoch,
     offset: Offset,
@@ -247,8 +249,7 @@ fn check_epoch(
     let known = rules.epochs.map(|epochs| epochs.at(offset));
     let known = known.filter(|epoch| *epoch != LeaderEpoch::NONE);
     let expected = known.map_or(epoch_before, |known| known.max(epoch_before));
-    let exact = known.is_some() && offset < rules.recovery_point;
-    if found < expected || exact && found != expected {
+    if found < expected || known.is_some() && found != expected {
         Err(ScanFault::WrongEpoch { expected, found })
     } else {
         Ok(())

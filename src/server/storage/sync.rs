@@ -219,7 +219,7 @@ impl Log {
 
     /// Writes the leader epoch checkpoint.
     ///
-    /// A checkpoint that lags the batches above the recovery point is harmless, so it is synced with them. One that lists
+    /// A checkpoint that lags costs only the unsynced batches of the new epoch, so it is synced with them. One that lists
     /// truncated epochs would be wrong once other batches replace them, so it is synced at once, as is one that was removed.
     pub(super) fn write_epochs(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let path = self.dir.join(EPOCHS_FILE);

@@ -56,13 +56,20 @@ fn flip_a_bit(disk: &mut MemoryDisk, dir: &Path) {
     disk.write_at(&first, 65, &[byte ^ 4]).unwrap();
 }
 
-const DAMAGES: [Damage; 6] = [
+/// The leader epoch is at byte 12 of a batch, outside its checksum.
+fn raise_an_epoch(disk: &mut MemoryDisk, dir: &Path) {
+    let first = segments(disk, dir).remove(0);
+    disk.write_at(&first, 13, &[1]).unwrap();
+}
+
+const DAMAGES: [Damage; 7] = [
     lose_broker_dir,
     lose_dir,
     lose_first_segment,
     lose_last_segment,
     lose_tail,
     flip_a_bit,
+    raise_an_epoch,
 ];
 
 fn damage(cluster: &TestCluster, broker: BrokerId, log: &str, damage: Damage) {

@@ -158,7 +158,7 @@ fn a_log_opens_on_a_full_disk_and_writes_its_indexes_once_there_is_room() {
 fn an_epoch_that_could_not_be_checkpointed_at_a_start_is_no_damage_once_it_is_synced() {
     let (mut memory, mut log, _) = filled(cold(), 1);
     let path = dir().join("leader-epoch-checkpoint");
-    let lagging = get_file(&mut memory, &path);
+    let lagging = crate::LeaderEpochCache::default().to_file();
     log.append(
         &mut memory,
         NOW,
