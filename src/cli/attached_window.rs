@@ -59,7 +59,6 @@ pub fn ignored_options_notice(
         ),
         ("--racks", options.racks.is_some()),
         ("--secure", options.secure),
-        ("--secure-only", options.secure_only),
         (
             "--durability",
             options

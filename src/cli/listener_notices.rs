@@ -21,7 +21,7 @@ pub fn print(snapshot: &ClusterSnapshot) {
         };
         warn_in_red(&format!(
             "{open} There is no authentication: anyone who can connect can read, write and delete everything{limit}. \
-             To require a login, start klar with --secure-only."
+             To require a login, start klar with --secure."
         ));
     }
     if let Some(open) = open_where(true, &[false]) {

@@ -45,12 +45,14 @@ pub struct GlobalOptions {
     #[arg(long, value_name = "LIST", global = true, value_parser = parse_rack_list)]
     pub racks: Option<String>,
     /// Open another listener with TLS and SASL, 100 ports higher, and write a CA, a password and files for clients to
-    /// DIR/secure
-    #[arg(long, global = true)]
+    /// DIR/secure; the plaintext listener stays on loopback
+    #[arg(
+        long,
+        global = true,
+        visible_alias = "secure-only",
+        overrides_with = "secure"
+    )]
     pub secure: bool,
-    /// As --secure, but other machines and containers must log in: the plaintext listener stays on loopback
-    #[arg(long, global = true)]
-    pub secure_only: bool,
     /// When records are written and synced to disk [default: batch, or os with --ephemeral]
     #[arg(long, value_enum, global = true)]
     pub durability: Option<DurabilityChoice>,
@@ -203,8 +205,7 @@ impl GlobalOptions {
         };
         let extras = StartExtras {
             advertise: self.advertise.clone(),
-            is_secure: self.secure || self.secure_only,
-            is_secure_only: self.secure_only,
+            is_secure: self.secure,
             has_plain_registry: self.plain_registry,
             cluster_id: environment.cluster_id,
             origins,

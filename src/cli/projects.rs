@@ -491,7 +491,7 @@ mod tests {
                 host: "host.docker.internal".into(),
                 port: 19092,
             }),
-            secure_only: true,
+            secure: true,
             registry: Some(Some(8081)),
             settings: vec![("log.retention.ms".into(), "1".into())],
             ..GlobalOptions::default()
@@ -505,7 +505,7 @@ mod tests {
             (other.advertise, other.registry),
             (given.advertise, given.registry)
         );
-        assert!(other.secure_only);
+        assert!(other.secure);
         assert_eq!(first.settings, given.settings);
     }
 }

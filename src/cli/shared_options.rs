@@ -21,7 +21,7 @@ pub struct SharedOptions {
     version: u32,
     port: Option<u16>,
     advertise: Option<(String, u16)>,
-    // Without these two, the listener of `--advertise` would let anyone in.
+    // Either one means `--secure`. Earlier releases keep plaintext on loopback only with the second.
     secure: bool,
     secure_only: bool,
     has_registry: bool,
@@ -37,7 +37,7 @@ impl SharedOptions {
             port: options.port,
             advertise: advertise.map(|listener| (listener.host, listener.port)),
             secure: options.secure,
-            secure_only: options.secure_only,
+            secure_only: options.secure,
             has_registry: options.registry.is_some(),
             registry_port: options.registry.flatten(),
             plain_registry: options.plain_registry,
@@ -49,8 +49,7 @@ impl SharedOptions {
         options.port = self.port;
         options.advertise = advertise.map(|(host, port)| ExternalListener { host, port });
         // Protection is never taken away, because the options may have their own `--listen`.
-        options.secure |= self.secure;
-        options.secure_only |= self.secure_only;
+        options.secure |= self.secure || self.secure_only;
         options.registry = self.has_registry.then_some(self.registry_port);
         options.plain_registry = self.plain_registry;
     }
@@ -88,13 +87,14 @@ mod tests {
             "host.docker.internal"
         );
         assert_eq!((options.port, options.registry), (Some(9292), Some(None)));
-        assert!(options.secure_only);
+        assert!(options.secure);
 
         let dir = tempfile::tempdir().unwrap();
         SharedOptions::of(&options).write(dir.path()).unwrap();
-        assert_eq!(
-            SharedOptions::read(dir.path()),
-            SharedOptions::read(&sample)
-        );
+        let expected = SharedOptions {
+            secure: true,
+            ..SharedOptions::read(&sample).unwrap()
+        };
+        assert_eq!(SharedOptions::read(dir.path()), Some(expected));
     }
 }

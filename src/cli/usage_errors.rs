@@ -127,7 +127,7 @@ mod tests {
             ("klar --registry x serve", "invalid value 'x'"),
             ("klar --port serve", "a value is required for '--port"),
             ("klar --registry ctl stop", "only when starting"),
-            ("klar ctl --secure-only stop", "--secure-only applies"),
+            ("klar ctl --plain-registry stop", "--plain-registry applies"),
             ("klar ctl produce --value-subject t", "put the topic first"),
         ] {
             let error = parse(line).unwrap_err().to_string();

@@ -145,10 +145,8 @@ pub struct ExternalListener {
 #[derive(Debug, Clone, Default)]
 pub struct StartExtras {
     pub advertise: Option<ExternalListener>,
-    /// `--secure` or `--secure-only`.
+    /// `--secure`.
     pub is_secure: bool,
-    /// `--secure-only`.
-    pub is_secure_only: bool,
     /// `--plain-registry`.
     pub has_plain_registry: bool,
     /// The name and value of an environment variable that gives a new data directory its cluster id.

@@ -31,8 +31,8 @@ use super::control::ControlServer;
 use super::discovery::DiscoveryEntry;
 use super::event_loop::{ClusterLoop, LoopChannels};
 use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
+use super::listeners::exposure::require_login_beyond_loopback;
 use super::listeners::secure::{SecureDirectory, add_default_authorizer};
-use super::listeners::secure_only::require_login_beyond_loopback;
 use super::listeners::{ListenerConfigError, ListenerPlan, why_unused};
 use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
 use super::snapshot::merge_topics::MergedTopics;
@@ -176,10 +176,7 @@ pub fn start(
     secure
         .add_listeners(&mut plan, &config.settings)
         .map_err(failed)?;
-    if extras.is_secure_only {
-        require_login_beyond_loopback(&mut plan, extras.advertise.as_ref())
-            .map_err(|why| StartError::Broker(format!("--secure-only: {why}")))?;
-    }
+    require_login_beyond_loopback(&mut plan, extras.advertise.as_ref()).map_err(failed)?;
     add_default_authorizer(&mut config.settings);
     let cluster = start_brokers(config, plan, locked_dir, choice, extras)?;
     let created = cluster.link.run(secure.set_user_command());

@@ -26,6 +26,7 @@ mod edited_start_files;
 mod encoded_records;
 #[cfg(target_os = "linux")]
 mod exited_members;
+mod exposure;
 mod flow;
 mod groups;
 #[path = "../../src/records/registry/tests/http_call.rs"]
@@ -56,7 +57,6 @@ mod resend;
 mod sasl;
 mod scripting;
 mod secure;
-mod secure_only;
 mod security_commands;
 mod serve;
 mod share_groups;

@@ -5,9 +5,9 @@
 //! controllers use the inter-broker listener.
 
 mod endpoints;
+pub mod exposure;
 mod protection;
 pub mod secure;
-pub mod secure_only;
 #[cfg(test)]
 mod tests;
 

@@ -295,7 +295,7 @@ fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     .response
     .on_hover_text(format!(
         "{open}. It asks for no login: anyone who can reach the port can read, write and delete, unless ACLs forbid it. \
-         To require a login, start klar with --secure-only."
+         To require a login, start klar with --secure."
     ));
 }
 

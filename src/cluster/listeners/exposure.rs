@@ -1,7 +1,7 @@
-//! `klar --secure-only`: every listener beyond loopback requires a login.
+//! `klar --secure`: every listener beyond loopback requires a login.
 //!
-//! The listeners that klar's options open give way to their secured counterparts, which keep the ports that they have
-//! with `--secure`. A listener that the user configured is never changed: if it is open, klar does not start. The schema
+//! The listeners that klar's options open give way to their secured counterparts, which lie at the usual distance
+//! above them. A listener that the user configured is never changed: if it is open, klar does not start. The schema
 //! registry needs no rule here, because it requires a login whenever a listener has SASL.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

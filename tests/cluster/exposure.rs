@@ -1,4 +1,4 @@
-//! `klar --secure-only`: beyond loopback, neither a broker nor the schema registry works without a login.
+//! `klar --secure`: beyond loopback, neither a broker nor the schema registry works without a login.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -44,10 +44,7 @@ fn listeners(klar: &Klar) -> Value {
 fn only_listeners_with_a_login_are_beyond_loopback() {
     // The image starts klar with the same options.
     let open = "--port 0 --listen 0.0.0.0 --advertise kafka.test:0 --set advertised.listeners=PLAINTEXT://localhost:0";
-    let (_, log) = start(&format!("{open} --secure"));
-    assert!(log.contains("start klar with --secure-only"), "{log}");
-
-    let (klar, log) = start(&format!("{open} --secure-only"));
+    let (klar, log) = start(&format!("{open} --secure"));
     assert!(!log.contains("no authentication"), "{log}");
     let expected = json!([
         ["PLAINTEXT", "127.0.0.1", null],
@@ -77,12 +74,9 @@ fn only_listeners_with_a_login_are_beyond_loopback() {
 }
 
 #[test]
-fn the_secured_port_of_advertise_is_the_same_as_with_secure() {
+fn the_secured_port_lies_100_above_that_of_advertise() {
     let start = |&PortBlock { first, .. }: &PortBlock| {
-        let options = format!(
-            "--secure-only --port 0 --advertise kafka.test:{}",
-            first - 100
-        );
+        let options = format!("--secure --port 0 --advertise kafka.test:{}", first - 100);
         let mut serve = command();
         serve
             .arg("serve")
@@ -98,7 +92,7 @@ fn the_secured_port_of_advertise_is_the_same_as_with_secure() {
 
 #[test]
 fn the_registry_requires_a_login() {
-    let (klar, _) = start("--secure-only --port 0 --advertise kafka.test:0 --registry 0");
+    let (klar, _) = start("--secure --port 0 --advertise kafka.test:0 --registry 0");
     let url = klar.ready.registry.as_ref().unwrap();
     let address = url.strip_prefix("https://").unwrap();
     let request = |header: &str| {
@@ -129,7 +123,7 @@ fn the_registry_requires_a_login() {
 #[test]
 fn a_plain_registry_needs_no_login_and_stays_on_loopback() {
     let sasl = "--set=listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0 --set=sasl.enabled.mechanisms=SCRAM-SHA-256";
-    for options in ["--secure-only --port 0 --advertise kafka.test:0", sasl] {
+    for options in ["--secure --port 0 --advertise kafka.test:0", sasl] {
         let (klar, _) = start(&format!("{options} --registry 0 --plain-registry"));
         let url = klar.ready.registry.as_ref().unwrap();
         assert!(url.starts_with("http://127.0.0.1:"), "{url}");
@@ -167,7 +161,7 @@ fn a_configured_listener_without_a_login_stops_the_start() {
         let set = listeners
             .split_whitespace()
             .map(|one| format!(" --set={one}"));
-        format!("--secure-only{}", set.collect::<String>())
+        format!("--secure{}", set.collect::<String>())
     };
     let tokens = "sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER";
     for (options, why) in [
@@ -178,11 +172,11 @@ fn a_configured_listener_without_a_login_stops_the_start() {
         ),
         (own("SASL_SSL", tokens), "OWN on 0.0.0.0 accepts unsecured"),
         (
-            format!("--secure-only --port 0 --listen 0.0.0.0 --set=listener.name.secure.{tokens}"),
+            format!("--secure --port 0 --listen 0.0.0.0 --set=listener.name.secure.{tokens}"),
             "SECURE on 0.0.0.0 accepts unsecured",
         ),
         (
-            "--secure-only --port 0 --advertise kafka.test:65500".to_owned(),
+            "--secure --port 0 --advertise kafka.test:65500".to_owned(),
             "no port after 65535",
         ),
     ] {
@@ -193,7 +187,7 @@ fn a_configured_listener_without_a_login_stops_the_start() {
             .unwrap();
         let error = String::from_utf8(output.stderr).unwrap();
         assert!(
-            !output.status.success() && error.contains("--secure-only: "),
+            !output.status.success() && error.contains("--secure: "),
             "{error}"
         );
         assert!(error.contains(why), "{error}");
@@ -214,7 +208,7 @@ fn a_configured_listener_without_a_login_stops_the_start() {
 
 #[test]
 fn a_registry_beyond_loopback_is_named_with_its_address_and_its_login() {
-    for (option, login) in [("", "without"), (" --secure-only", "with")] {
+    for (option, login) in [("", "without"), (" --secure", "with")] {
         let (klar, log) = start(&format!("--port 0 --listen 0.0.0.0 --registry 0{option}"));
         let url = klar.ready.registry.clone().unwrap();
         let address = format!("0.0.0.0:{}", url.rsplit(':').next().unwrap());
