@@ -230,10 +230,12 @@ impl GlobalOptions {
         environment.other_brokers(own_brokers).check()?;
         if by_options || set.iter().any(|name| name.ends_with("listeners")) {
             if environment.has_secured_listener() && set.iter().all(|name| *name != "listeners") {
-                tracing::warn!(
-                    "{}: the command line or the start file replaces these secured listeners with a plaintext one",
-                    environment.origins["listeners"]
-                );
+                let origin = environment.origins.get("listeners");
+                let origin = origin.or(environment.origins.get("listener.security.protocol.map"));
+                return Err(format!(
+                    "{}: --port, --listen or advertised.listeners would replace its secured listeners with a plaintext one; put the address into KAFKA_LISTENERS instead, or unset the variable",
+                    origin.map_or("KAFKA_LISTENERS", String::as_str)
+                ));
             }
             environment.drop_listener_settings();
         }

@@ -221,3 +221,34 @@ fn a_registry_beyond_loopback_is_named_with_its_address_and_its_login() {
         assert_eq!(log.contains(&warning), option.is_empty(), "{log}");
     }
 }
+
+/// The error message of a start that must fail.
+fn refusal(options: &str, variables: &[(&str, &str)]) -> String {
+    let mut serve = command();
+    serve.arg("serve").args(words(options));
+    let output = serve.envs(variables.iter().copied()).output().unwrap();
+    assert!(!output.status.success(), "{options}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn an_option_does_not_replace_a_secured_listener_with_a_plaintext_one() {
+    for variable in [
+        ("KAFKA_LISTENERS", "SASL_PLAINTEXT://127.0.0.1:0"),
+        ("KAFKA_LISTENERS", "SSL://127.0.0.1:0"),
+        (
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+            "PLAINTEXT:SASL_PLAINTEXT",
+        ),
+    ] {
+        for option in [
+            "--port 0",
+            "--listen ::1",
+            "--set advertised.listeners=PLAINTEXT://localhost:0",
+        ] {
+            let error = refusal(option, &[variable]);
+            let expected = format!("klar: {}: --port, --listen or", variable.0);
+            assert!(error.contains(&expected), "{option}: {error}");
+        }
+    }
+}

@@ -190,7 +190,7 @@ fn variables_of_kafkas_image_describe_one_broker() {
 #[test]
 fn command_line_overrides_the_environment() {
     let variables = [
-        ("KAFKA_LISTENERS", "SSL://:1"),
+        ("KAFKA_LISTENERS", "PLAINTEXT://:1"),
         ("KAFKA_NUM_PARTITIONS", "3"),
     ];
     let arguments = ["--port", "0", "--set", "num.partitions=2"];

@@ -58,7 +58,7 @@ const KAFKA_PROTECTION: [&str; 3] = ["ssl.", "sasl.", LISTENER_PREFIX];
 const AUTHORIZATION: [&str; 3] = ["authorizer.", "confluent.authorizer.", "ldap."];
 
 impl EnvironmentConfig {
-    /// Whether `listeners` names one with TLS or SASL.
+    /// Whether a listener has TLS or SASL.
     pub fn has_secured_listener(&self) -> bool {
         let secured = self.listeners_with(&["SSL", "SASL_PLAINTEXT", "SASL_SSL"]);
         !secured.is_empty()
@@ -72,7 +72,11 @@ impl EnvironmentConfig {
 
     /// The names of the listeners that have one of these security protocols.
     pub(super) fn listeners_with(&self, protocols: &[&str]) -> Vec<String> {
-        let listeners = self.upper_case(LISTENERS);
+        let mut listeners = self.upper_case(LISTENERS);
+        if listeners.is_empty() {
+            // The map can give the default listener another protocol.
+            listeners.push_str("PLAINTEXT://");
+        }
         let map = self.upper_case("listener.security.protocol.map");
         let names = listeners.split(',').filter_map(|one| one.split_once("://"));
         let fitting = names.map(|(name, _)| name.trim()).filter(|name| {
