@@ -59,6 +59,7 @@ pub fn ignored_options_notice(
         ),
         ("--racks", options.racks.is_some()),
         ("--secure", options.secure),
+        ("--no-login", options.no_login),
         (
             "--durability",
             options

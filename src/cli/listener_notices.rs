@@ -8,21 +8,13 @@ pub fn print(snapshot: &ClusterSnapshot) {
     let open_where = |has_login: bool, has_tls: &[bool]| {
         let fits = |listener: &&ListenerSnapshot| {
             let security = &listener.security;
-            has_login == security.authenticates() && has_tls.contains(&security.protocol.has_tls())
+            has_login == security.requires_login() && has_tls.contains(&security.protocol.has_tls())
         };
         let fitting: Vec<_> = snapshot.listeners.iter().filter(fits).cloned().collect();
         open_to_others(&fitting).map(|open| format!("klar: open to other machines: {open}."))
     };
     if let Some(open) = open_where(false, &[false, true]) {
-        let limit = if snapshot.security.authorizer.is_some() {
-            " that ACLs do not protect"
-        } else {
-            ""
-        };
-        warn_in_red(&format!(
-            "{open} There is no authentication: anyone who can connect can read, write and delete everything{limit}. \
-             To require a login, start klar with --secure."
-        ));
+        eprintln!("{} Clients need no login.", one_line(&open));
     }
     if let Some(open) = open_where(true, &[false]) {
         warn_in_red(&format!(
@@ -49,15 +41,6 @@ pub fn print(snapshot: &ClusterSnapshot) {
             "klar: try it: kcat -F {} -L",
             shell_word(&files.kcat_config)
         );
-    }
-}
-
-/// The registry starts after the listeners, and a start file may turn it on.
-pub fn warn_of_open_registry(snapshot: &ClusterSnapshot) {
-    if let Some(open) = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login()) {
-        warn_in_red(&format!(
-            "klar: open to other machines: {open}. There is no authentication: anyone who can connect can read, change and delete schemas."
-        ));
     }
 }
 

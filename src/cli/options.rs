@@ -34,11 +34,12 @@ pub struct GlobalOptions {
     /// [default: as stored in the data directory, or 9092]
     #[arg(long, value_name = "P", global = true)]
     pub port: Option<u16>,
-    /// Address to listen on; any but loopback lets other machines connect
+    /// Address to listen on; any but loopback needs --secure or --no-login
     #[arg(long, value_name = "ADDR", global = true, default_value = "127.0.0.1", value_parser = parse_listen_address)]
     pub listen: IpAddr,
-    /// Open another listener on all addresses, for containers and other machines, and advertise it as HOST [default
-    /// port: 19092, and the ones after it for the other brokers]
+    /// Open another listener and advertise it as HOST: host.docker.internal admits only this machine's containers, and a
+    /// name for other machines needs --secure or --no-login [default port: 19092, and the ones after it for the other
+    /// brokers]
     #[arg(long, value_name = "HOST[:PORT]", global = true, value_parser = parse_advertise)]
     pub advertise: Option<ExternalListener>,
     /// Racks that the brokers take in turn, such as a,b,c; consumers with client.rack then fetch from a replica in their rack
@@ -53,6 +54,10 @@ pub struct GlobalOptions {
         overrides_with = "secure"
     )]
     pub secure: bool,
+    /// Let other machines connect without a login, whatever name a listener advertises; anybody who reaches it
+    /// can then read, write and delete everything
+    #[arg(long, global = true)]
+    pub no_login: bool,
     /// When records are written and synced to disk [default: batch, or os with --ephemeral]
     #[arg(long, value_enum, global = true)]
     pub durability: Option<DurabilityChoice>,
@@ -206,6 +211,7 @@ impl GlobalOptions {
         let extras = StartExtras {
             advertise: self.advertise.clone(),
             is_secure: self.secure,
+            has_no_login: self.no_login,
             has_plain_registry: self.plain_registry,
             cluster_id: environment.cluster_id,
             origins,

@@ -89,9 +89,6 @@ pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCod
     match apply_start_file(options, &cluster) {
         Ok(true) => {
             let snapshot = cluster.snapshot();
-            if let Ok(snapshot) = &snapshot {
-                listener_notices::warn_of_open_registry(snapshot);
-            }
             cluster.link.finish_startup();
             print_ready(&cluster);
             log_kafka_startup_lines(&cluster);

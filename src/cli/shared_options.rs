@@ -24,6 +24,9 @@ pub struct SharedOptions {
     // Either one means `--secure`. Earlier releases keep plaintext on loopback only with the second.
     secure: bool,
     secure_only: bool,
+    /// Only together with `advertise`, because it was not given for another project's own listeners.
+    #[serde(default)]
+    no_login: bool,
     has_registry: bool,
     registry_port: Option<u16>,
     plain_registry: bool,
@@ -38,6 +41,7 @@ impl SharedOptions {
             advertise: advertise.map(|listener| (listener.host, listener.port)),
             secure: options.secure,
             secure_only: options.secure,
+            no_login: options.no_login && options.advertise.is_some(),
             has_registry: options.registry.is_some(),
             registry_port: options.registry.flatten(),
             plain_registry: options.plain_registry,
@@ -50,6 +54,7 @@ impl SharedOptions {
         options.advertise = advertise.map(|(host, port)| ExternalListener { host, port });
         // Protection is never taken away, because the options may have their own `--listen`.
         options.secure |= self.secure || self.secure_only;
+        options.no_login |= self.no_login;
         options.registry = self.has_registry.then_some(self.registry_port);
         options.plain_registry = self.plain_registry;
     }
@@ -96,5 +101,17 @@ mod tests {
             ..SharedOptions::read(&sample).unwrap()
         };
         assert_eq!(SharedOptions::read(dir.path()), Some(expected));
+    }
+
+    #[test]
+    fn no_login_is_shared_only_with_an_advertised_listener() {
+        let sample =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/kept-running-1-no-login");
+        let mut options = GlobalOptions::default();
+        SharedOptions::read(&sample).unwrap().apply_to(&mut options);
+        assert!(SharedOptions::of(&options).no_login);
+
+        options.advertise = None;
+        assert!(!SharedOptions::of(&options).no_login);
     }
 }

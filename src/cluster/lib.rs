@@ -75,6 +75,7 @@ pub use start::StartError;
 pub struct ClusterConfig {
     /// Where data is stored. With `None`, all data is discarded when the cluster stops.
     pub data_dir: Option<PathBuf>,
+    /// An address beyond loopback needs a listener with a login, or the environment variable `KLAR_NO_LOGIN=true`.
     pub listen: IpAddr,
     /// The first broker's port; further brokers take the ports after it. 0 means any free port. If the port is in use,
     /// the next free one is taken.
@@ -147,6 +148,8 @@ pub struct StartExtras {
     pub advertise: Option<ExternalListener>,
     /// `--secure`.
     pub is_secure: bool,
+    /// `--no-login`.
+    pub has_no_login: bool,
     /// `--plain-registry`.
     pub has_plain_registry: bool,
     /// The name and value of an environment variable that gives a new data directory its cluster id.

@@ -31,7 +31,7 @@ use super::control::ControlServer;
 use super::discovery::DiscoveryEntry;
 use super::event_loop::{ClusterLoop, LoopChannels};
 use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
-use super::listeners::exposure::require_login_beyond_loopback;
+use super::listeners::exposure::{require_login_beyond_loopback, require_login_or_consent};
 use super::listeners::secure::{SecureDirectory, add_default_authorizer};
 use super::listeners::{ListenerConfigError, ListenerPlan, why_unused};
 use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
@@ -164,6 +164,7 @@ pub fn start(
     let mut plan = plan.map_err(|why| listener_error(&why, extras))?;
     plan.has_plain_registry = extras.has_plain_registry;
     check_values(&config.settings, extras)?;
+    require_login_or_consent(&mut plan, extras).map_err(StartError::Broker)?;
     if choice == PortChoice::Temporary {
         plan.take_any_ports();
     }

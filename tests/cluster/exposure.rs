@@ -1,4 +1,4 @@
-//! `klar --secure`: beyond loopback, neither a broker nor the schema registry works without a login.
+//! Other machines need a login for the brokers and the schema registry, unless the user asks for `--no-login`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -45,7 +45,7 @@ fn only_listeners_with_a_login_are_beyond_loopback() {
     // The image starts klar with the same options.
     let open = "--port 0 --listen 0.0.0.0 --advertise kafka.test:0 --set advertised.listeners=PLAINTEXT://localhost:0";
     let (klar, log) = start(&format!("{open} --secure"));
-    assert!(!log.contains("no authentication"), "{log}");
+    assert!(!log.contains("need no login"), "{log}");
     let expected = json!([
         ["PLAINTEXT", "127.0.0.1", null],
         ["SECURE", "0.0.0.0", "localhost"],
@@ -208,8 +208,8 @@ fn a_configured_listener_without_a_login_stops_the_start() {
 
 #[test]
 fn a_registry_beyond_loopback_is_named_with_its_address_and_its_login() {
-    for (option, login) in [("", "without"), (" --secure", "with")] {
-        let (klar, log) = start(&format!("--port 0 --listen 0.0.0.0 --registry 0{option}"));
+    for (option, login) in [(" --no-login", "without"), (" --secure", "with")] {
+        let (klar, _) = start(&format!("--port 0 --listen 0.0.0.0 --registry 0{option}"));
         let url = klar.ready.registry.clone().unwrap();
         let address = format!("0.0.0.0:{}", url.rsplit(':').next().unwrap());
         let started = klar.ctl_ok(&["registry", "on"]);
@@ -217,8 +217,6 @@ fn a_registry_beyond_loopback_is_named_with_its_address_and_its_login() {
             started.contains(&format!("on {address}, {login} a login")),
             "{started}"
         );
-        let warning = format!("open to other machines: the schema registry on {address}.");
-        assert_eq!(log.contains(&warning), option.is_empty(), "{log}");
     }
 }
 
@@ -250,5 +248,64 @@ fn an_option_does_not_replace_a_secured_listener_with_a_plaintext_one() {
             let expected = format!("klar: {}: --port, --listen or", variable.0);
             assert!(error.contains(&expected), "{option}: {error}");
         }
+    }
+}
+
+#[test]
+fn other_machines_get_in_without_a_login_only_if_the_user_asks_for_it() {
+    let tokens = "--set=listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://0.0.0.0:0 --set=sasl.enabled.mechanisms=OAUTHBEARER";
+    for (options, remedy) in [
+        ("--port 0 --listen 0.0.0.0", "add --secure"),
+        ("--port 0 --advertise kafka.test:0", "add --secure"),
+        ("--set=listeners=PLAINTEXT://:0", "give it SASL"),
+        (tokens, "require signed tokens"),
+    ] {
+        let error = refusal(options, &[]);
+        assert!(
+            error.contains(remedy) && error.contains("add --no-login"),
+            "{error}"
+        );
+
+        let (_klar, log) = start(&format!("{options} --no-login"));
+        assert!(log.contains("Clients need no login."), "{log}");
+    }
+}
+
+#[test]
+fn the_images_variable_opens_a_listener_for_localhost_but_does_not_undo_secure() {
+    let advertised = ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:0");
+    let in_image = [advertised, ("KLAR_NO_LOGIN", "true")];
+    let options = ["--ephemeral", "--brokers", "1", "--registry", "0"];
+    for (variables, is_open) in [(&in_image[..1], false), (&in_image[..], true)] {
+        let klar = Klar::in_environment(&options, variables);
+        assert_eq!(klar.snapshot()["listens_beyond_loopback"], is_open);
+        let started = klar.ctl_ok(&["registry", "on"]);
+        assert_eq!(started.contains("without a login"), is_open, "{started}");
+    }
+
+    let error = refusal("--secure", &in_image);
+    assert!(
+        error.contains("PLAINTEXT on 0.0.0.0 requires no login"),
+        "{error}"
+    );
+}
+
+#[test]
+#[ignore = "needs Linux with user namespaces, and ip"]
+fn a_name_of_this_machine_admits_its_containers_and_no_other_machine() {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/exposure.sh");
+    for (option, other_machine) in [(None, "closed"), (Some("--no-login"), "served")] {
+        let output = std::process::Command::new("unshare")
+            .args(["--map-root-user", "--net", "bash", script])
+            .arg(env!("CARGO_BIN_EXE_klar"))
+            .args(option)
+            .output()
+            .unwrap();
+        let expected = format!("docker0 served served\neth0 {other_machine} {other_machine}\n");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            expected,
+            "{output:?}"
+        );
     }
 }

@@ -230,7 +230,7 @@ fn external_listener_advertises_its_host_and_fails_if_its_port_is_taken() {
     assert_eq!(advertised(&first), expected.collect::<Vec<_>>());
     let bootstrap: Vec<&str> = klar.ready.bootstrap.split(',').collect();
     assert_eq!(advertised(bootstrap[0]), bootstrap);
-    assert_eq!(klar.snapshot()["listens_beyond_loopback"], true);
+    assert_eq!(klar.snapshot()["listens_beyond_loopback"], false);
 }
 
 #[test]

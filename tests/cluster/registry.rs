@@ -139,7 +139,13 @@ fn an_external_listener_opens_the_registry_to_containers() {
     let hosts = ["klar:8081", "kafka.example:8081", "page.example:8081"];
     let local = Klar::with(&options);
     assert_eq!(hosts.map(|host| status(&local, host)), [403, 403, 403]);
-    let open = Klar::with(&[&options[..], &["--advertise", "kafka.example:0"]].concat());
+    let open = Klar::with(
+        &[
+            &options[..],
+            &["--advertise", "kafka.example:0", "--no-login"],
+        ]
+        .concat(),
+    );
     assert_eq!(hosts.map(|host| status(&open, host)), [200, 200, 403]);
 }
 

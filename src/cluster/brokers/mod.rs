@@ -191,6 +191,7 @@ impl BrokerSupervisor {
             listeners,
             opened_at: opened_at.unwrap_or_default(),
             tls_servers: config.listeners.tls_servers(),
+            admitted_peers: config.listeners.admitted_peers(),
             storage: std::mem::replace(&mut member.storage, config.new_storage()),
             authorizer_override: self.authorizer_override.clone(),
             seed: entropy::random_u64(),

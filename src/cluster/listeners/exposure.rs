@@ -1,14 +1,77 @@
-//! `klar --secure`: every listener beyond loopback requires a login.
+//! Decides who can use each listener. Other machines need a login, unless the user asks for `--no-login`.
 //!
-//! The listeners that klar's options open give way to their secured counterparts, which lie at the usual distance
-//! above them. A listener that the user configured is never changed: if it is open, klar does not start. The schema
-//! registry needs no rule here, because it requires a login whenever a listener has SASL.
+//! A listener that advertises a name of this machine admits only this machine and its containers. With `--secure`, the
+//! listeners that klar's options open give way to their secured counterparts. A listener that the user configured is never
+//! changed: if it is open, klar does not start. The schema registry needs no rule here, because it admits only whom the
+//! listeners admit, and requires a login whenever one of them does.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use klar_model::is_name_of_this_machine;
+use klar_os::AdmittedPeers;
+
 use super::secure::{SECURE_EXTERNAL, SECURE_PORT_DISTANCE};
 use super::{EXTERNAL, ListenerPlan, PlannedListener, PortPreference};
-use crate::ExternalListener;
+use crate::{ExternalListener, StartExtras};
+
+/// With the value `true`, it stands for `--no-login`. klar's image sets it, because there the container is the boundary.
+const NO_LOGIN_VARIABLE: &str = "KLAR_NO_LOGIN";
+/// Rootless Podman has no bridge on this machine. It connects from the machine's own network address.
+const PODMAN_HOST: &str = "host.containers.internal";
+
+/// Whose connections a listener takes.
+pub(super) fn admitted_by(plan: &ListenerPlan, listener: &PlannedListener) -> AdmittedPeers {
+    if listener.ip.is_loopback() {
+        return AdmittedPeers::ThisMachine;
+    }
+    let host = listener
+        .advertised
+        .as_ref()
+        .and_then(|one| one.host.as_deref());
+    if plan.is_open_to_all || !host.is_some_and(is_name_of_this_machine) {
+        return AdmittedPeers::Everybody;
+    }
+
+    // If the listener has a single address, klar's own clients connect from that.
+    let is_for_podman = host.is_some_and(|host| host.eq_ignore_ascii_case(PODMAN_HOST));
+    if is_for_podman || !listener.ip.is_unspecified() {
+        AdmittedPeers::ThisMachine
+    } else {
+        AdmittedPeers::LoopbackAndContainers
+    }
+}
+
+/// Applies `--no-login`. With `--secure`, [`require_login_beyond_loopback`] checks the listeners later, and more strictly.
+///
+/// # Errors
+/// Other machines could use a listener without a login, and the user has not asked for that.
+pub fn require_login_or_consent(
+    plan: &mut ListenerPlan,
+    extras: &StartExtras,
+) -> Result<(), String> {
+    let variable = std::env::var_os(NO_LOGIN_VARIABLE);
+    plan.is_open_to_all = extras.has_no_login || variable.is_some_and(|value| value == "true");
+    if plan.is_open_to_all || extras.is_secure {
+        return Ok(());
+    }
+
+    let mut reachable = plan
+        .listeners
+        .iter()
+        .filter(|one| plan.admits_other_machines(one));
+    let Some((listener, mut why)) = reachable.find_map(|one| Some((one, why_open(one)?))) else {
+        return Ok(());
+    };
+
+    // `--secure` replaces only the listeners that klar's options open.
+    let PlannedListener { name, ip, .. } = listener;
+    if plan.configured_value.is_empty() || (extras.advertise.is_some() && name == EXTERNAL) {
+        why = "requires no login; add --secure to give it one";
+    }
+    Err(format!(
+        "the listener {name} on {ip} {why}. To let other machines in without a login, add --no-login or set {NO_LOGIN_VARIABLE}=true"
+    ))
+}
 
 /// Closes the open listeners of a plan to which `--secure` has added its own.
 ///
@@ -65,15 +128,13 @@ fn move_to_loopback(listener: &mut PlannedListener) {
 /// Why anybody who reaches the listener can use it, and what to do about that.
 fn why_open(listener: &PlannedListener) -> Option<&'static str> {
     let requirements = &listener.protection.requirements;
-    if requirements.needs_client_certificate {
+    if requirements.requires_login() {
         None
-    } else if !requirements.protocol.has_sasl() {
-        Some("requires no login; bind it to 127.0.0.1, or give it SASL or ssl.client.auth=required")
-    } else if listener.protection.login.accepts_unsecured_tokens() {
+    } else if requirements.protocol.has_sasl() {
         Some(
             "accepts unsecured OAUTHBEARER tokens, which anybody can write; bind it to 127.0.0.1, or require signed tokens",
         )
     } else {
-        None
+        Some("requires no login; bind it to 127.0.0.1, or give it SASL or ssl.client.auth=required")
     }
 }

@@ -21,6 +21,7 @@ use klar_base::ids::BrokerId;
 use klar_broker::{AdvertisedListener, BrokerListener};
 use klar_connection::TlsServer;
 use klar_model::{ListenerPort, ListenerSnapshot};
+use klar_os::AdmittedPeers;
 use klar_runtime::ReservedPort;
 pub use protection::why_unused;
 use protection::{ListenerProtection, refuse_unsupported};
@@ -85,6 +86,8 @@ pub struct ListenerPlan {
     pub listeners: Vec<PlannedListener>,
     /// The schema registry does not follow the listeners, but serves HTTP on loopback.
     pub has_plain_registry: bool,
+    /// The user has asked that everybody is admitted, with or without a login.
+    pub is_open_to_all: bool,
     /// The value of the `listeners` setting, for error messages.
     configured_value: String,
 }
@@ -202,6 +205,7 @@ impl ListenerPlan {
         Ok(ListenerPlan {
             listeners,
             has_plain_registry: false,
+            is_open_to_all: false,
             configured_value,
         })
     }
@@ -258,7 +262,17 @@ impl ListenerPlan {
     /// Whether any listener is reachable from other machines.
     pub fn is_beyond_loopback(&self) -> bool {
         let mut listeners = self.listeners.iter();
-        listeners.any(|listener| !listener.ip.is_loopback())
+        listeners.any(|listener| self.admits_other_machines(listener))
+    }
+
+    fn admits_other_machines(&self, listener: &PlannedListener) -> bool {
+        exposure::admitted_by(self, listener) == AdmittedPeers::Everybody
+    }
+
+    /// Whose connections each listener takes, by its name.
+    pub fn admitted_peers(&self) -> BTreeMap<String, AdmittedPeers> {
+        let named = |one: &PlannedListener| (one.name.clone(), exposure::admitted_by(self, one));
+        self.listeners.iter().map(named).collect()
     }
 
     /// Lets the listeners without fixed ports take any free ones, for this start only.
@@ -293,7 +307,7 @@ impl ListenerPlan {
                 security: listener.protection.requirements.clone(),
                 name: listener.name.clone(),
                 host: listener.ip.to_string(),
-                beyond_loopback: !listener.ip.is_loopback(),
+                beyond_loopback: self.admits_other_machines(listener),
                 advertised_host: advertised.and_then(|advertised| advertised.host.clone()),
                 between_brokers: listener.is_inter_broker,
                 ports: brokers.iter().filter_map(port).collect(),

@@ -39,6 +39,7 @@ impl ListenerProtection {
                 protocol,
                 mechanisms: login.mechanism_names(),
                 needs_client_certificate: tls.iter().any(|tls| tls.needs_client_certificate),
+                accepts_unsecured_tokens: login.accepts_unsecured_tokens(),
                 certificate_names: names.unwrap_or_default(),
                 client_files: None,
             },

@@ -96,7 +96,33 @@ fn advertise_option_adds_an_external_listener() {
         describe(&plan),
         "PLAINTEXT* 127.0.0.1:9092+, EXTERNAL 0.0.0.0:19092 host.docker.internal:-"
     );
-    assert!(plan.is_beyond_loopback());
+    assert!(!plan.is_beyond_loopback());
+}
+
+#[test]
+fn the_advertised_name_decides_who_is_admitted() {
+    use AdmittedPeers::{Everybody, LoopbackAndContainers, ThisMachine};
+
+    for (bound, host, expected) in [
+        ("0.0.0.0", "localhost", LoopbackAndContainers),
+        ("[::]", "127.0.0.1", LoopbackAndContainers),
+        ("0.0.0.0", "host.docker.internal", LoopbackAndContainers),
+        ("0.0.0.0", "host.containers.internal", ThisMachine),
+        ("192.0.2.1", "localhost", ThisMachine),
+        ("0.0.0.0", "laptop.lan", Everybody),
+        ("0.0.0.0", "", Everybody),
+    ] {
+        let [bound, advertised] = [bound, host].map(|host| format!("PLAINTEXT://{host}:9092"));
+        let mut plan = plan(&[
+            (LISTENERS, bound.as_str()),
+            (ADVERTISED, advertised.as_str()),
+        ])
+        .unwrap();
+        assert_eq!(plan.admitted_peers()[PLAINTEXT], expected, "{bound} {host}");
+
+        plan.is_open_to_all = true;
+        assert_eq!(plan.admitted_peers()[PLAINTEXT], Everybody);
+    }
 }
 
 const MAP: (&str, &str) = (PROTOCOL_MAP, "A:PLAINTEXT,B:PLAINTEXT,S:SSL");

@@ -13,7 +13,7 @@ mod schema_log;
 mod service;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -24,6 +24,7 @@ use klar_connection::TlsServer;
 use klar_model::{
     CommandId, Failure, ListenerSnapshot, RegistryRefusal, RegistrySnapshot, RegistryStatus,
 };
+use klar_os::AdmittedPeers;
 use klar_storage::{RealDisk, SavedRegistryPort};
 use tokio::sync::mpsc;
 
@@ -52,6 +53,7 @@ pub struct RegistryHost {
     /// The certificates of the brokers' listeners, by name.
     tls_servers: BTreeMap<String, Arc<TlsServer>>,
     logins: BTreeMap<String, Arc<ListenerSecurity>>,
+    admitted_peers: BTreeMap<String, AdmittedPeers>,
     is_plain: bool,
     running: Option<RunningRegistry>,
     handover: Box<RegistryHandover>,
@@ -89,6 +91,7 @@ impl RegistryHost {
             requests,
             tls_servers: listeners.tls_servers(),
             logins: listeners.logins(),
+            admitted_peers: listeners.admitted_peers(),
             is_plain: listeners.has_plain_registry,
             running: None,
             handover: Box::default(),
@@ -219,6 +222,14 @@ impl RegistryHost {
         }
     }
 
+    /// The registry admits whom the most open of its listeners beyond loopback admits.
+    fn admitted_by(&self, listeners: &[ListenerSnapshot]) -> AdmittedPeers {
+        let is_loopback = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let beyond = listeners.iter().filter(|one| !is_loopback(&one.host));
+        let admitted = beyond.map(|one| self.admitted_peers[&one.name]);
+        admitted.max().unwrap_or(AdmittedPeers::ThisMachine)
+    }
+
     /// Returns the port on which the registry listens.
     fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<u16, Failure> {
         // Both the addresses and the protection come from this list, so a plain registry cannot be open to others.
@@ -241,7 +252,7 @@ impl RegistryHost {
             .any(|one| one.security.protocol.has_sasl() || one.security.needs_client_certificate);
         let mut listeners = listeners.to_vec();
         listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
-        let ports = ports::bind(&listeners, port, tls)?;
+        let ports = ports::bind(&listeners, self.admitted_by(&listeners), port, tls)?;
         let port = ports.port;
 
         let snapshot = Arc::new(RegistrySnapshot {

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use klar_connection::TlsServer;
 use klar_model::{DEFAULT_REGISTRY_PORT, Failure, ListenerSnapshot};
+use klar_os::AdmittedPeers;
 use klar_registry::AllowedHosts;
 use klar_runtime::{ListenSockets, ReservedPort, bind_port_range};
 
@@ -14,6 +15,7 @@ use crate::brokers::member::connect_address;
 pub struct RegistryPorts {
     pub port: u16,
     pub sockets: ListenSockets,
+    pub admitted: AdmittedPeers,
     pub hosts: AllowedHosts,
     /// Where programs on this machine reach the registry.
     pub url: String,
@@ -24,6 +26,7 @@ pub struct RegistryPorts {
 /// With `None`, the port is the default or the next free one after it. 0 is any free port.
 pub fn bind(
     listeners: &[ListenerSnapshot],
+    admitted: AdmittedPeers,
     port: Option<u16>,
     tls: Option<&TlsServer>,
 ) -> Result<RegistryPorts, Failure> {
@@ -45,7 +48,7 @@ pub fn bind(
         };
         for (reserved, listening) in bound {
             first.get_or_insert(reserved.address());
-            if !ip.is_loopback() {
+            if !ip.is_loopback() && admitted == AdmittedPeers::Everybody {
                 open_addresses.push(reserved.address().to_string());
             }
             sockets.extend(listening);
@@ -58,10 +61,11 @@ pub fn bind(
     Ok(RegistryPorts {
         port: first.port(),
         sockets,
+        admitted,
         open_addresses,
         hosts: AllowedHosts {
             advertised: advertised.collect(),
-            beyond_loopback: listeners.iter().any(|listener| listener.beyond_loopback),
+            beyond_loopback: addresses(listeners).iter().any(|ip| !ip.is_loopback()),
         },
         url: url(connect_address(first), tls),
     })

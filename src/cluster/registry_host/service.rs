@@ -88,8 +88,10 @@ impl RegistryService {
         let https = self
             .protection
             .map(|protection| protection.into_policy(context));
+        let admitted = self.ports.admitted;
         let server = serve_http(
             listeners,
+            move |peer, local| admitted.admits(peer, local),
             self.ports.hosts,
             HttpLimits::default(),
             https,

@@ -73,6 +73,8 @@ pub struct ListenerRequirements {
     pub mechanisms: Vec<String>,
     /// `ssl.client.auth` is `required`.
     pub needs_client_certificate: bool,
+    /// OAUTHBEARER accepts tokens without a signature, which anybody can write.
+    pub accepts_unsecured_tokens: bool,
     /// The DNS names and IP addresses in the broker's certificate.
     pub certificate_names: Vec<String>,
     /// Set for the listener of `--secure`.
@@ -84,6 +86,12 @@ impl ListenerRequirements {
     #[doc(hidden)]
     pub fn authenticates(&self) -> bool {
         self.protocol.has_sasl() || self.needs_client_certificate
+    }
+
+    /// Whether a client needs a secret to get in.
+    pub fn requires_login(&self) -> bool {
+        self.needs_client_certificate
+            || (self.protocol.has_sasl() && !self.accepts_unsecured_tokens)
     }
 }
 

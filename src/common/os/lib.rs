@@ -10,6 +10,7 @@
 mod app_nap;
 #[cfg(feature = "window")]
 mod keyring;
+mod peers;
 mod program_names;
 #[cfg(any(windows, test))]
 mod program_search;
@@ -25,6 +26,7 @@ mod windows;
 pub use app_nap::disable_app_nap;
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
+pub use peers::AdmittedPeers;
 pub use program_names::ProgramName;
 pub use socket_owners::{
     SocketEnds, SocketOwner, boot_id, has_exited, process_start, running_program, socket_owners,

@@ -26,7 +26,7 @@ const PRIVATE_DOMAINS: [&str; 3] = ["internal", "local", "svc"];
 pub struct AllowedHosts {
     /// The hosts that the brokers advertise.
     pub advertised: Vec<String>,
-    /// Other machines can connect. This allows names without a dot, as containers have, and private domains.
+    /// Containers or other machines can connect. This allows names without a dot, as containers have, and private domains.
     pub beyond_loopback: bool,
 }
 

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -65,6 +65,7 @@ impl Default for HttpLimits {
 pub type UnauthorizedObserver = Box<dyn Fn(&RestRequest, &RestResponse)>;
 
 struct HttpServer<H> {
+    admits: Box<dyn Fn(IpAddr, IpAddr) -> bool>,
     hosts: AllowedHosts,
     limits: HttpLimits,
     https: Option<HttpsPolicy>,
@@ -75,8 +76,11 @@ struct HttpServer<H> {
 }
 
 /// Serves requests until the future is dropped, which closes all connections. Use it inside a local runtime.
+///
+/// `admits` gets the peer's and the local address of each connection. If it returns `false`, the connection is closed.
 pub async fn serve_http(
     listeners: Vec<TcpListener>,
+    admits: impl Fn(IpAddr, IpAddr) -> bool + 'static,
     hosts: AllowedHosts,
     limits: HttpLimits,
     https: Option<HttpsPolicy>,
@@ -84,6 +88,7 @@ pub async fn serve_http(
     on_unauthorized: UnauthorizedObserver,
 ) -> Infallible {
     let server = Rc::new(HttpServer {
+        admits: Box::new(admits),
         hosts,
         limits,
         https,
@@ -118,6 +123,11 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
     }
 
     async fn serve_connection(&self, socket: TcpStream) {
+        let ends = socket.peer_addr().ok().zip(socket.local_addr().ok());
+        if !ends.is_some_and(|(peer, local)| (self.admits)(peer.ip(), local.ip())) {
+            return;
+        }
+
         let permit = self.connections.try_acquire();
         let is_admitted = permit.is_ok();
         let Ok(_permit) = permit.or_else(|_| self.refused_connections.try_acquire()) else {
@@ -125,7 +135,6 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         };
         // Without it the connection works, only more slowly.
         let _ = socket.set_nodelay(true);
-        let ends = socket.peer_addr().ok().zip(socket.local_addr().ok());
         let idle_timeout = if is_admitted {
             self.limits.idle_timeout
         } else {

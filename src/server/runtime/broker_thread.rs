@@ -16,6 +16,7 @@ use klar_broker::{
 };
 use klar_connection::TlsServer;
 use klar_model::{AuthorizerSettings, HeldTimeouts, SnapshotFocus};
+use klar_os::AdmittedPeers;
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver};
@@ -74,6 +75,8 @@ pub struct BrokerThreadConfig {
     pub opened_at: ProofTime,
     /// By the name of the listener, for each that has TLS.
     pub tls_servers: BTreeMap<String, Arc<TlsServer>>,
+    /// By the name of the listener.
+    pub admitted_peers: BTreeMap<String, AdmittedPeers>,
     pub storage: StorageMode,
     /// Replaces the authorizer of the settings; `Some(None)` turns it off.
     pub authorizer_override: Option<Option<AuthorizerSettings>>,
@@ -349,6 +352,7 @@ async fn run_broker(
         );
         let is_secured = protocol.has_tls() || protocol.has_sasl();
         let policy = HandshakePolicy {
+            admitted: start.admitted_peers[&listener.name],
             tls,
             is_secured,
             opened_at: start.opened_at,

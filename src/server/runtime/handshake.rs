@@ -7,6 +7,7 @@ use std::sync::Arc;
 use klar_broker::ConnectionIdentity;
 use klar_connection::{TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
 use klar_model::LoginFailure;
+use klar_os::AdmittedPeers;
 
 use super::identity_proof::{MAX_PROOF_BYTES, PROOF_MAGIC, ProofTime, verify_proof};
 use super::transport::Transport;
@@ -14,6 +15,7 @@ use super::transport::Transport;
 /// What the connections of one listener must do before their first request.
 #[derive(Debug)]
 pub struct HandshakePolicy {
+    pub admitted: AdmittedPeers,
     pub tls: Option<Arc<TlsServer>>,
     /// The listener has TLS or SASL, so its clients have limited time to authenticate.
     pub is_secured: bool,

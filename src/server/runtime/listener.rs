@@ -28,6 +28,8 @@ use super::limits::{
 };
 use super::transport::Transport;
 
+const NOT_ADMITTED: &str = "this listener is only for loopback and this machine's containers; advertise another name, or start klar with --no-login";
+
 /// Why no port could be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
@@ -288,6 +290,9 @@ pub async fn accept(
     let unproven = Rc::new(());
     loop {
         match Transport::accept(&listener, &driver.kill_switch).await {
+            Ok((stream, peer)) if !is_admitted(&policy, &stream, peer) => {
+                driver.report_refused_connection(peer, NOT_ADMITTED.to_owned());
+            }
             Ok((stream, peer)) if driver.connection_count() < allowed => {
                 let start = ConnectionStart::Handshake(Rc::clone(&policy));
                 spawn_local(connection::serve(Rc::clone(&driver), stream, peer, start));
@@ -320,6 +325,11 @@ pub async fn accept(
             }
         }
     }
+}
+
+fn is_admitted(policy: &HandshakePolicy, stream: &Transport, peer: SocketAddr) -> bool {
+    let local = stream.local_addr();
+    local.is_ok_and(|local| policy.admitted.admits(peer.ip(), local.ip()))
 }
 
 async fn admit_if_own(

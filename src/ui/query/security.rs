@@ -69,7 +69,7 @@ pub fn open_without_login(snapshot: &ClusterSnapshot) -> Option<String> {
     let open = snapshot
         .listeners
         .iter()
-        .filter(|one| !one.security.authenticates());
+        .filter(|one| !one.security.requires_login());
     let listeners = klar_model::open_to_others(&open.cloned().collect::<Vec<_>>());
     let registry = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login());
     let open: Vec<String> = listeners.into_iter().chain(registry).collect();

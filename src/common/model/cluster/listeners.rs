@@ -75,7 +75,10 @@ impl ListenerSnapshot {
     /// How clients at this location connect.
     pub fn route_from(&self, location: ClientLocation) -> Route {
         let is_here = location == ClientLocation::ThisMachine;
-        if !is_here && !self.beyond_loopback {
+        // A listener that other machines cannot use may still admit containers, if it is bound beyond loopback.
+        let is_admitted_container =
+            location == ClientLocation::Container && !is_loopback(&self.host);
+        if !is_here && !self.beyond_loopback && !is_admitted_container {
             return Route::None("reachable only from this machine");
         }
         let Some(host) = &self.advertised_host else {
@@ -163,6 +166,11 @@ pub(crate) fn is_container_host_alias(host: &str) -> bool {
     begins && host.ends_with(".internal")
 }
 
+/// Whether an advertised host is of use only to this machine and its containers.
+pub fn is_name_of_this_machine(host: &str) -> bool {
+    is_loopback(host) || is_container_host_alias(host)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,7 +185,7 @@ mod tests {
             security: Default::default(),
             name: "PLAINTEXT".into(),
             host: host.into(),
-            beyond_loopback: !is_loopback(host),
+            beyond_loopback: !is_loopback(host) && !advertised.is_some_and(is_name_of_this_machine),
             advertised_host: advertised.map(str::to_owned),
             between_brokers: true,
             ports: vec![port(1), port(2)],

@@ -43,7 +43,7 @@ pub fn serve_registry(
         runtime.unwrap().block_on(async {
             let listeners = vec![tokio::net::TcpListener::from_std(listener).unwrap()];
             tokio::select! {
-                never = serve_http(listeners, hosts, limits, None, handler, Box::new(|_, _| {})) => match never {},
+                never = serve_http(listeners, |_, _| true, hosts, limits, None, handler, Box::new(|_, _| {})) => match never {},
                 _ = stopped => {}
             }
         });

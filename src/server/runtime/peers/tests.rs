@@ -393,6 +393,7 @@ fn intercepted_broker(
         listeners,
         opened_at: port.opened_at(),
         tls_servers: BTreeMap::new(),
+        admitted_peers: [("PLAINTEXT".to_owned(), klar_os::AdmittedPeers::Everybody)].into(),
         storage: StorageMode::Memory(MemoryFiles::default()),
         authorizer_override: None,
         seed: 1,

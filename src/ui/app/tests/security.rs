@@ -85,6 +85,7 @@ fn secure_listener() -> ListenerSnapshot {
             protocol: SecurityProtocol::SaslSsl,
             mechanisms: vec!["SCRAM-SHA-256".into(), "SCRAM-SHA-512".into()],
             needs_client_certificate: false,
+            accepts_unsecured_tokens: false,
             certificate_names: vec!["localhost".into(), "127.0.0.1".into()],
             client_files: Some(SecureClientFiles {
                 user: "admin".into(),

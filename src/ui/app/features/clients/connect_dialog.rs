@@ -156,6 +156,12 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
             });
         }
     });
+    let serves_containers = snapshot.listeners.iter().any(|listener| {
+        matches!(
+            listener.route_from(ClientLocation::Container),
+            Route::Bootstrap(_)
+        )
+    });
     match open_without_login(&snapshot) {
         Some(open) => {
             let color = ColorTheme::of(ui).bad;
@@ -164,11 +170,11 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
             );
             ui.add(Label::new(RichText::new(text).font(theme::body()).color(color)).wrap());
         }
-        None if snapshot.listens_beyond_loopback => {}
+        None if snapshot.listens_beyond_loopback || serves_containers => {}
         None => {
             widgets::paragraph(
                 ui,
-                "For containers, start klar with `--advertise host.docker.internal`. For other machines, advertise the name or address of this one.",
+                "For containers, start klar with `--advertise host.docker.internal`. For other machines, advertise the name or address of this one, and add `--secure`.",
             );
         }
     }
