@@ -18,6 +18,7 @@ mod copying;
 mod ctl;
 mod ctl_output;
 mod damaged_files;
+mod data_loss;
 mod decoded_search;
 #[cfg(unix)]
 mod discovery;

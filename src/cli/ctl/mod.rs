@@ -1,12 +1,13 @@
 //! `klar ctl`: lists the commands, dispatches them to the klar that is running on a data directory, and reports errors.
 //!
-//! Each family of commands has a module with its arguments and its output, and none imports from this file. Three
-//! modules are no commands: `cluster_choice`, `help` and `transfer`.
+//! Each family of commands has a module with its arguments and its output, and none imports from this file. Four
+//! modules are no commands: `cluster_choice`, `data_loss`, `help` and `transfer`.
 
 mod activity;
 pub mod brokers;
 pub mod cluster_choice;
 mod consume;
+mod data_loss;
 mod doctor;
 mod events;
 mod files;
@@ -92,7 +93,12 @@ pub enum CtlCommand {
         switch: Option<registry::RegistrySwitchCommand>,
     },
     /// Create what a start file describes and the cluster lacks
-    Apply { file: PathBuf },
+    Apply {
+        file: PathBuf,
+        /// Confirm that records, schemas or offsets are deleted as a result
+        #[arg(long)]
+        yes: bool,
+    },
     /// Write the cluster to a start file
     Export(start_files::ExportArguments),
     /// Reset the cluster to a start file, and delete everything else, injection rules included
@@ -111,6 +117,9 @@ pub enum CtlCommand {
         // The id `json` belongs to the global option.
         #[arg(id = "command", value_name = "JSON")]
         json: String,
+        /// Confirm that records, schemas or offsets are deleted as a result
+        #[arg(long)]
+        yes: bool,
     },
     #[command(flatten)]
     Brokers(brokers::BrokerControlCommand),
@@ -204,16 +213,17 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Transactions(transactions) => transactions::run(dir, transactions),
         CtlCommand::Access(command) => security::run(dir, command),
         CtlCommand::Registry { switch } => registry::run(dir, switch),
-        CtlCommand::Apply { file } => start_files::apply(dir, &file),
+        CtlCommand::Apply { file, yes } => start_files::apply(dir, &file, yes),
         CtlCommand::Export(arguments) => start_files::export(dir, &arguments),
         CtlCommand::Reset(arguments) => start_files::reset(dir, &arguments),
         CtlCommand::Produce(arguments) => produce::run(dir, *arguments),
         CtlCommand::Recording(command) => recording::run(dir, command),
         CtlCommand::Consume(arguments) => consume::run(dir, arguments),
         CtlCommand::Resend(arguments) => resend::run(dir, *arguments),
-        CtlCommand::Run { json } => {
-            let command = serde_json::from_slice(json.as_bytes())
+        CtlCommand::Run { json, yes } => {
+            let command: klar_model::Command = serde_json::from_slice(json.as_bytes())
                 .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?;
+            data_loss::confirm(dir, &command, yes)?;
             execute_and_print(dir, command)
         }
         CtlCommand::Brokers(command) => brokers::run(dir, command),

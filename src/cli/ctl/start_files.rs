@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use klar_model::{Command, StartFrom, with_reset_advice};
 
-use super::transfer;
+use super::{data_loss, transfer};
 use crate::cli::confirmation::require_confirmation;
 use crate::cli::control_client::{absolute, execute, execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
@@ -41,10 +41,13 @@ pub fn start_from_file(file: &Path) -> Result<StartFrom, CtlError> {
     Ok(StartFrom::File(absolute(file)?))
 }
 
-pub fn apply(dir: &Path, file: &Path) -> Result<(), CtlError> {
+pub fn apply(dir: &Path, file: &Path, yes: bool) -> Result<(), CtlError> {
     let from = start_from_file(file)?;
+    let command = Command::ApplyStart { from };
+    data_loss::confirm(dir, &command, yes)?;
+
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
-    let done = transfer::write(dir, Command::ApplyStart { from }, &interrupted)?;
+    let done = transfer::write(dir, command, &interrupted)?;
     print_success(&done)?;
 
     // The file was applied, so a klar that stops now is no reason to fail.

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::Subcommand;
+use klar_diagnosis::DeletionPreview;
 use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, TopicSnapshot};
 use serde_json::{Value, json};
 
 use self::partitioning::PreviewArguments;
+use super::data_loss;
 use super::moves::{SetReplicasArguments, set_replicas};
 use crate::cli::confirmation::{confirm_on_terminal, is_interactive};
 use crate::cli::control_client::{execute_and_print, fetch_snapshot};
@@ -53,7 +55,7 @@ pub enum TopicsCommand {
         /// Delete after ten seconds; until then `undo-delete` cancels it
         #[arg(long)]
         undoable: bool,
-        /// Do not ask on a terminal
+        /// Do not ask; only for an internal topic does a script need this
         #[arg(long)]
         yes: bool,
     },
@@ -62,7 +64,7 @@ pub enum TopicsCommand {
     /// Delete all records of a topic and keep the topic
     Empty {
         name: String,
-        /// Do not ask on a terminal
+        /// Do not ask; only for an internal topic does a script need this
         #[arg(long)]
         yes: bool,
     },
@@ -88,6 +90,9 @@ pub enum TopicsCommand {
         /// Remove a configuration of the topic, so that the broker's applies; may be repeated
         #[arg(long = "unset", value_name = "KEY")]
         unset: Vec<String>,
+        /// Confirm that records, schemas or offsets are deleted as a result
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -118,18 +123,9 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
             name,
             undoable,
             yes,
-        } => {
-            confirm(dir, "Delete", &name, yes)?;
-            Command::DeleteTopic {
-                name,
-                now: !undoable,
-            }
-        }
+        } => return delete(dir, &name, undoable, yes),
         TopicsCommand::UndoDelete { name } => Command::UndoDelete { name },
-        TopicsCommand::Empty { name, yes } => {
-            confirm(dir, "Empty", &name, yes)?;
-            Command::EmptyTopic { name }
-        }
+        TopicsCommand::Empty { name, yes } => return empty(dir, &name, yes),
         TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
         TopicsCommand::Compact { name } => Command::CompactNow { name },
         TopicsCommand::AddPartitions {
@@ -150,8 +146,28 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
             name,
             configs,
             unset,
-        } => alter_command(name, configs, unset),
+            yes,
+        } => {
+            let command = alter_command(name, configs, unset);
+            data_loss::confirm(dir, &command, yes)?;
+            command
+        }
     };
+    execute_on_topic(dir, command)
+}
+
+fn delete(dir: &Path, name: &str, undoable: bool, yes: bool) -> Result<(), CtlError> {
+    let command = Command::DeleteTopic {
+        name: name.to_owned(),
+        now: !undoable,
+    };
+    confirm(dir, "Delete", name, &command, yes)?;
+    execute_on_topic(dir, command)
+}
+
+fn empty(dir: &Path, name: &str, yes: bool) -> Result<(), CtlError> {
+    let command = Command::empty(name, None);
+    confirm(dir, "Empty", name, &command, yes)?;
     execute_on_topic(dir, command)
 }
 
@@ -193,7 +209,18 @@ fn create(
     }
 }
 
-fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlError> {
+fn confirm(
+    dir: &Path,
+    action: &str,
+    name: &str,
+    command: &Command,
+    yes: bool,
+) -> Result<(), CtlError> {
+    // An internal topic takes schemas or offsets with it, so a script is asked too.
+    if DeletionPreview::is_possible(std::slice::from_ref(command)) {
+        return data_loss::confirm(dir, command, yes);
+    }
+
     if yes || !is_interactive() {
         return Ok(());
     }

@@ -24,6 +24,7 @@
 //! | `moved_keys` | What else goes wrong in a topic whose keys move? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `replication_plan` | Which brokers would a partition gain or lose, to have another number of replicas? |
+//! | `data_loss` | Which records, schemas or offsets would a command delete that the user has not named? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
 //!
 //! The connection doctor and the sentences of events are in `klar-model`, because they are released as methods of its
@@ -37,6 +38,7 @@ pub mod activity_actions;
 mod aliases;
 mod availability;
 mod compacted_records;
+mod data_loss;
 mod dead_letter_topic;
 #[doc(hidden)]
 pub mod deliveries;
@@ -68,6 +70,7 @@ pub mod summary;
 pub mod unused_groups;
 
 pub use availability::{AvailabilityCheck, PartitionAvailability};
+pub use data_loss::DeletionPreview;
 pub use dead_letter_topic::*;
 pub use event_filter::*;
 pub use link_waits::describe_link_waits;

@@ -10,7 +10,7 @@ use std::path::Path;
 use klar_base::MAX_BROKERS;
 use klar_files::{FileEncoder, FileRecord, SchemaFieldNames, parse_subject};
 use klar_model::{
-    Compression, FileReadSettings, InjectionRule, MAX_INJECTIONS, MAX_RUNNING_CONSUMERS,
+    Command, Compression, FileReadSettings, InjectionRule, MAX_INJECTIONS, MAX_RUNNING_CONSUMERS,
     RecordSubjects, StartConsumersRequest,
 };
 use klar_state::metadata::decide::check_topic_name;
@@ -217,6 +217,28 @@ fn parse_document(
         )?,
         ..raw.validate(records, RecordsLoader::new(text, dir, fields))?
     })
+}
+
+/// The commands that set the file's broker and topic configurations. `None` if [`parse`] fails on the text too.
+pub(super) fn parse_config_commands(text: &str) -> Option<Vec<Command>> {
+    let mut document = DeTable::parse(text).ok()?;
+    take_records(document.get_mut());
+    let raw = RawStartFile::deserialize(toml::Deserializer::from(document)).ok()?;
+
+    let changes = |settings: BTreeMap<String, SettingValue>| -> Vec<(String, Option<String>)> {
+        let settings = settings.into_iter();
+        settings
+            .map(|(name, value)| (name, Some(value.0)))
+            .collect()
+    };
+    let mut commands = vec![Command::AlterBrokers {
+        configs: changes(raw.settings),
+    }];
+    commands.extend(raw.topic.into_iter().map(|topic| Command::AlterTopic {
+        name: topic.name.into_inner(),
+        configs: changes(topic.settings),
+    }));
+    Some(commands)
 }
 
 /// Removes the `records` from each topic in their original form, because serde would round their numbers.

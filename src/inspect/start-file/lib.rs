@@ -30,7 +30,7 @@ pub use clients::StartProducer;
 pub use format::{GroupStartPosition, RecordsOrigin, StartFile, StartGroup, StartTopic};
 pub use injections::{armed_rules, missing_rules, parse_delay_ms, parse_duration_ms};
 use klar_files::SchemaFieldNames;
-use klar_model::{Failure, StartFrom};
+use klar_model::{Command, Failure, StartFrom};
 use klar_os::open_regular;
 pub use records::{MAX_RECORDS_BYTES, assign_partitions};
 pub use schemas::export::{describe_registry, keeps_ids, move_to_files};
@@ -85,6 +85,16 @@ impl StartFile {
             }
         }
     }
+}
+
+/// The changes of configuration that applying a start file amounts to, without reading the files that it names. A file
+/// that is unreadable or malformed has none, because applying it fails before the first change.
+pub fn config_commands(from: &StartFrom) -> Vec<Command> {
+    let text = match from {
+        StartFrom::Text { text, .. } => text.clone(),
+        StartFrom::File(path) => read_text(path).unwrap_or_default(),
+    };
+    format::parse_config_commands(&text).unwrap_or_default()
 }
 
 fn read_text(path: &Path) -> Result<String, String> {

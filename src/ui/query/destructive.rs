@@ -1,15 +1,18 @@
 //! What a command would destroy on a remote cluster: the name to type, and the state before and after.
 //!
-//! A destructive command that has no preview of its own gets a general one, so a new one cannot slip through.
+//! A destructive command that has no preview of its own gets a general one, so a new one cannot slip through. On klar's
+//! own cluster, only a [`DeletionPreview`] needs a confirmation.
 
 pub mod schemas;
 mod security;
 mod share_groups;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_diagnosis::ResetRow;
+use klar_base::wall_clock::WallTime;
+use klar_diagnosis::{DeletionPreview, ResetRow};
 use klar_model::{
     ClusterSnapshot, Command, CommandProperty, FactKind, PartitionSnapshot, RegistryCommand,
+    StartFrom,
 };
 
 pub use self::schemas::SOFT_DELETE_WARNING;
@@ -125,6 +128,24 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             rows: Vec::new(),
         },
     })
+}
+
+/// What a command would delete on klar's own cluster, although the user has not named it. It may read a start file.
+pub fn local_loss(
+    snapshot: &ClusterSnapshot,
+    command: &Command,
+    now: WallTime,
+) -> Option<DeletionPreview> {
+    if SourceProfile::of(snapshot).guards_writes {
+        return None;
+    }
+    match command {
+        // A start file that is given as text is one of klar's own.
+        Command::ApplyStart {
+            from: from @ StartFrom::File(_),
+        } => DeletionPreview::of(snapshot, &klar_start_file::config_commands(from), now),
+        other => DeletionPreview::of(snapshot, std::slice::from_ref(other), now),
+    }
 }
 
 fn row(what: impl Into<String>, before: Option<String>, after: impl Into<String>) -> [String; 3] {

@@ -1,8 +1,9 @@
 //! The only path from a view to its cluster. On a remote cluster, a destructive command passes only after the user has
-//! typed the name of what it affects.
+//! typed the name of what it affects. On klar's own, a command that deletes more than the user has named needs a click.
 //!
 //! The source is private to this file, so no button, key, undo chip or dialog can bypass it.
 
+use klar_diagnosis::DeletionPreview;
 use klar_model::{Command, CommandId, one_line};
 use klar_query::destructive::{self, DestructivePreview};
 use klar_source::SnapshotSource;
@@ -22,11 +23,17 @@ impl<'a> ConfirmationGate<'a> {
 }
 
 impl ViewContext<'_> {
-    /// Sends a command, or holds it back and opens the dialog that asks for the name.
+    /// Sends a command, or holds it back and opens the dialog that asks for a confirmation.
     pub(super) fn send_or_confirm(&mut self, command: Command) -> Option<CommandId> {
-        if self.present.is_some() || destructive::preview(self.snapshot, &command).is_none() {
+        if self.present.is_some() {
             return self.source.0.send(command);
         }
+        let loss = destructive::local_loss(self.snapshot, &command, self.wall_time());
+        if loss.is_none() && destructive::preview(self.snapshot, &command).is_none() {
+            return self.source.0.send(command);
+        }
+        self.state.awaiting_loss = loss;
+
         // One hanging transaction takes one command for each of its partitions.
         let is_marker = |command: &Command| matches!(command, Command::AbortHanging { .. });
         if !(self.is_awaiting_confirmation()
@@ -46,6 +53,21 @@ impl ViewContext<'_> {
     /// Whether commands to this cluster are waiting for confirmation.
     pub fn is_awaiting_confirmation(&self) -> bool {
         matches!(&self.state.dialog, Some(DialogKind::ConfirmDestructive(at)) if *at == self.snapshot.bootstrap)
+    }
+
+    /// What the waiting command would delete on klar's own cluster.
+    pub fn pending_loss(&self) -> Option<&DeletionPreview> {
+        if !self.is_awaiting_confirmation() {
+            return None;
+        }
+        self.state.awaiting_loss.as_ref()
+    }
+
+    /// Sends the command whose [`Self::pending_loss`] the user has accepted.
+    pub fn accept_loss(&mut self) {
+        if self.present.is_none() && self.pending_loss().is_some() {
+            self.send_confirmed();
+        }
     }
 
     /// What the waiting commands would destroy, according to the newest snapshot.
@@ -80,6 +102,10 @@ impl ViewContext<'_> {
         {
             return;
         }
+        self.send_confirmed();
+    }
+
+    fn send_confirmed(&mut self) {
         self.state.dialog_sent = None;
         for command in self.state.awaiting_confirmation.clone() {
             let moved = destructive::overwritten_offsets(self.snapshot, &command);

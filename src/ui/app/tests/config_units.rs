@@ -99,6 +99,7 @@ fn the_config_tab_shows_what_it_will_send() {
     click(&mut window, "Change cleanup.policy");
     choose(&mut window, "cleanup.policy", "compact,delete");
     click(&mut window, "Save");
+    click(&mut window, "Delete and continue");
     let expected = [
         ("retention.ms", "129600000"),
         ("cleanup.policy", "compact,delete"),
@@ -108,6 +109,26 @@ fn the_config_tab_shows_what_it_will_send() {
         configs: vec![(key.into(), Some(value.into()))],
     };
     assert_eq!(fixture.commands(), expected.map(alter));
+}
+
+#[test]
+fn a_retention_that_deletes_records_is_sent_only_after_a_confirmation() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    edit_retention(&mut window, "30");
+    click(&mut window, "Save");
+    window.get_by_label_contains("This would delete ");
+    click(&mut window, "Cancel");
+    assert_eq!(fixture.commands(), []);
+
+    edit_retention(&mut window, "30");
+    click(&mut window, "Save");
+    click(&mut window, "Delete and continue");
+    let alter = Command::AlterTopic {
+        name: "orders".into(),
+        configs: vec![("retention.ms".into(), Some("30".into()))],
+    };
+    assert_eq!(fixture.commands(), [alter]);
 }
 
 fn fill_new_topic(window: &mut Window) {

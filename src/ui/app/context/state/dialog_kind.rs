@@ -84,8 +84,7 @@ pub enum DialogKind {
     DeleteGroups,
     /// Confirms removing a member that may still run from this group.
     RemoveMember(String, String),
-    /// Asks for a name before `UiState::awaiting_confirmation` is sent to the remote cluster with this bootstrap
-    /// string.
+    /// Asks before `UiState::awaiting_confirmation` is sent to the cluster with this bootstrap string.
     ConfirmDestructive(String),
     /// Asks for how long a remote cluster may be changed.
     Unlock,

@@ -1,5 +1,5 @@
 //! The confirmation of a destructive command on a remote cluster. It shows the state before and after, and asks the
-//! user to type the name.
+//! user to type the name. On klar's own cluster, it says what would be deleted, and a click confirms.
 
 use egui::{Label, RichText, ScrollArea, Ui};
 use klar_model::{Command, SecurityCommand, one_line};
@@ -11,7 +11,9 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use super::unlock_dialog;
-use crate::components::dialog_buttons::{button_row, draw_command_failure, is_command_pending};
+use crate::components::dialog_buttons::{
+    button_row, draw_command_failure, draw_confirm_buttons, is_command_pending,
+};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -64,6 +66,9 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
 
 impl ConfirmDestructiveDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if let Some(loss) = view.pending_loss().map(ToString::to_string) {
+            return draw_local_loss(ui, view, &loss);
+        }
         let Some(loss) = view.pending_preview() else {
             // The command has succeeded, or newer data shows that it destroys nothing.
             return view.close_confirmation();
@@ -140,6 +145,15 @@ impl ConfirmDestructiveDialog {
             field.request_focus();
         }
     }
+}
+
+fn draw_local_loss(ui: &mut Ui, view: &mut ViewContext<'_>, loss: &str) {
+    widgets::title(ui, "Delete stored data?");
+    let text = format!("This would delete {loss}. It cannot be undone.");
+    widgets::paragraph(ui, &text);
+    draw_confirm_buttons(ui, view, "Delete and continue", true, |view| {
+        view.accept_loss();
+    });
 }
 
 fn draw_changes(ui: &mut Ui, loss: &DestructivePreview) {

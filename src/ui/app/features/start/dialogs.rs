@@ -53,7 +53,7 @@ impl StartFileDialogs {
         widgets::title(ui, "Apply a start file");
         widgets::paragraph(
             ui,
-            "Creates whatever the file describes that the cluster does not have yet. Nothing is deleted.",
+            "Creates whatever the file describes that the cluster does not have yet, and applies its settings.",
         );
         ui.add_space(space::XS);
         let purpose = FilePurpose::Read("Apply a start file");
