@@ -154,17 +154,17 @@ fn the_schemas_topic_is_internal_in_a_replay() {
 }
 
 #[test]
-fn only_an_empty_file_or_a_recording_is_replaced_by_default() {
+fn only_an_empty_file_is_replaced_by_default() {
     let (klar, dir) = (Klar::with(&SERVE), fresh_dir());
     let file = dir.path().join("notes");
     let save = ["recording", "save", file.to_str().unwrap()];
-    for text in ["short", "longer than the signature"] {
-        std::fs::write(&file, text).unwrap();
-        assert!(String::from_utf8_lossy(&klar.ctl(&save).stderr).contains("--replace"));
-        assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
-    }
+    std::fs::write(&file, "notes").unwrap();
+    assert!(String::from_utf8_lossy(&klar.ctl(&save).stderr).contains("--replace"));
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "notes");
     klar.ctl_ok(&[&save[..], &["--replace"]].concat());
-    klar.ctl_ok(&save);
+    let recording = std::fs::read(&file).unwrap();
+    assert!(!klar.ctl(&save).status.success());
+    assert_eq!(std::fs::read(&file).unwrap(), recording);
     std::fs::write(&file, "").unwrap();
     klar.ctl_ok(&save);
 }

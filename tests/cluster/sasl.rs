@@ -155,7 +155,7 @@ fn a_recording_has_the_requests_that_carried_secrets_but_not_the_secrets() {
     assert!(responses.iter().all(Result::is_ok));
     let file = dir.path().join("saved.klar");
     eventually("all four requests are saved", || {
-        let saved = klar.ctl_ok(&["recording", "save", file.to_str().unwrap()]);
+        let saved = klar.ctl_ok(&["recording", "save", "--replace", file.to_str().unwrap()]);
         saved.contains(" 4 requests").then_some(())
     });
     let lines = zstd::decode_all(&std::fs::read(file).unwrap()[12..]).unwrap();

@@ -1,6 +1,7 @@
 //! The result of a check as JUnit XML, with one test case for each scenario.
 
-use std::io::{self, Write as _};
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
 use klar_check::{CheckError, ScenarioReport, ScenarioStatus};
@@ -9,11 +10,35 @@ use klar_os::AtomicFile;
 
 use super::text::failure_lines;
 
+/// How every report begins.
+const REPORT_START: &str =
+    "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"klar check\"";
+
+/// Whether writing the report would replace something other than an earlier report.
+fn would_overwrite(path: &Path) -> bool {
+    let Ok(found) = path.metadata() else {
+        return false;
+    };
+    if !found.is_file() || found.len() == 0 {
+        return false;
+    }
+
+    let mut start = [0_u8; REPORT_START.len()];
+    let read = File::open(path).and_then(|mut file| file.read_exact(&mut start));
+    read.is_err() || !start.starts_with(REPORT_START.as_bytes())
+}
+
 pub fn write(
     path: &Path,
     scenarios: &[ScenarioReport],
     error: Option<&CheckError>,
 ) -> io::Result<()> {
+    if would_overwrite(path) {
+        return Err(io::Error::other(
+            "it exists, and is not a report of klar check",
+        ));
+    }
+
     std::fs::create_dir_all(path.parent().unwrap_or(path))?;
     let mut file = AtomicFile::create(path, true)?;
     file.write_all(document(scenarios, error).as_bytes())?;
@@ -31,8 +56,7 @@ fn document(scenarios: &[ScenarioReport], error: Option<&CheckError>) -> String 
     let count = |status| scenarios.iter().filter(|one| one.status == status).count();
     let duration_ms: u64 = scenarios.iter().map(|one| one.duration_ms).sum();
     format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuite name=\"klar check\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\" time=\"{}\">\n{}</testsuite>\n",
+        "{REPORT_START} tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\" time=\"{}\">\n{}</testsuite>\n",
         cases.len(),
         count(ScenarioStatus::Failed),
         u8::from(error.is_some()),
@@ -86,6 +110,18 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_report_replaces_only_an_earlier_report() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("junit.xml");
+        write(&path, &[], None).unwrap();
+        write(&path, &[], None).unwrap();
+
+        std::fs::write(&path, "notes").unwrap();
+        assert!(write(&path, &[], None).is_err());
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "notes");
+    }
 
     #[test]
     fn an_error_is_a_test_case_whose_text_stays_text() {

@@ -1,7 +1,6 @@
 //! `klar ctl recording`: saves what the running klar has recorded. This process writes the file.
 
 use std::ffi::OsString;
-use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
@@ -9,7 +8,7 @@ use clap::{Args, Subcommand};
 use klar_base::typed_amounts::parse_duration_ns;
 use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
 use klar_os::AtomicFile;
-use klar_source::recording::{FailedTest, MAGIC};
+use klar_source::recording::FailedTest;
 
 use crate::cli::control_client::{next_line, parse_response, send_request};
 use crate::cli::error::{CtlError, explain_older_klar};
@@ -19,9 +18,8 @@ use crate::cli::print::{is_json, print_as_json, print_line};
 pub enum RecordingCommand {
     /// Write the last minutes, the last requests and the newest records to a file for `klar --replay`
     Save {
-        /// The file; an earlier recording is replaced
         file: PathBuf,
-        /// Replace the file even if it is not a recording
+        /// Overwrite an existing file
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
@@ -78,9 +76,11 @@ pub fn run(
         test,
     }: RecordingCommand,
 ) -> Result<(), CtlError> {
-    if !replace && has_other_content(&file) {
+    // An empty file, such as one from mktemp, holds nothing to lose.
+    let size = file.metadata().ok().map(|found| found.len());
+    if !replace && size.is_some_and(|bytes| bytes > 0) {
         return Err(CtlError::Usage(format!(
-            "{} exists and is not a klar recording; use --replace to overwrite it",
+            "{} exists; use --replace to overwrite it",
             file.display()
         )));
     }
@@ -95,7 +95,7 @@ pub fn run(
         }
         _ => return Err(unexpected()),
     };
-    let mut output = AtomicFile::create(&file, true).map_err(unwritable)?;
+    let mut output = AtomicFile::create(&file, replace || size.is_some()).map_err(unwritable)?;
     match io::copy(&mut response.by_ref().take(length), &mut output) {
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
@@ -115,16 +115,4 @@ pub fn run(
     } else {
         print_line(&done.sentence)
     }
-}
-
-fn has_other_content(path: &Path) -> bool {
-    if !path
-        .metadata()
-        .is_ok_and(|file| file.is_file() && file.len() > 0)
-    {
-        return false;
-    }
-    let mut beginning = [0; MAGIC.len()];
-    let read = File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
-    read.is_err() || beginning != *MAGIC
 }
