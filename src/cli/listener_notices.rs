@@ -44,15 +44,6 @@ pub fn print(snapshot: &ClusterSnapshot) {
     }
 }
 
-/// ACLs are stored, but the settings that enforce them are not.
-pub fn warn_of_unenforced_acls(snapshot: &ClusterSnapshot) {
-    if snapshot.security.authorizer.is_none() && !snapshot.security.acls.is_empty() {
-        warn_in_red(
-            "klar: this cluster has ACLs, but its authorizer is off, so they protect nothing. Start it with --secure, or run klar ctl acls on.",
-        );
-    }
-}
-
 /// Prints a warning on stderr, in red on a terminal.
 fn warn_in_red(sentence: &str) {
     // Listener names come from a start file, so they must be escaped.

@@ -215,6 +215,7 @@ impl GlobalOptions {
             has_plain_registry: self.plain_registry,
             cluster_id: environment.cluster_id,
             origins,
+            start_file_has_authorizer: file.security.authorizer.is_some(),
         };
         Ok(StartRequest {
             config,

@@ -88,13 +88,9 @@ fn fail(error: &str) -> ExitCode {
 pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCode {
     match apply_start_file(options, &cluster) {
         Ok(true) => {
-            let snapshot = cluster.snapshot();
             cluster.link.finish_startup();
             print_ready(&cluster);
             log_kafka_startup_lines(&cluster);
-            if let Ok(snapshot) = &snapshot {
-                listener_notices::warn_of_unenforced_acls(snapshot);
-            }
         }
         Ok(false) => {}
         Err(error) => {

@@ -40,6 +40,7 @@ mod link;
 mod listeners;
 mod partitioning;
 mod registry_host;
+mod remembered_settings;
 mod remote;
 mod routing;
 mod signals;
@@ -156,6 +157,8 @@ pub struct StartExtras {
     pub cluster_id: Option<(String, String)>,
     /// The variable or file that a setting comes from, for messages about that setting.
     pub origins: BTreeMap<String, String>,
+    /// Whether a start file will set the authorizer once the brokers run.
+    pub start_file_has_authorizer: bool,
 }
 
 impl StartExtras {

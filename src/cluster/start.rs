@@ -34,6 +34,7 @@ use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
 use super::listeners::exposure::{require_login_beyond_loopback, require_login_or_consent};
 use super::listeners::secure::{SecureDirectory, add_default_authorizer};
 use super::listeners::{ListenerConfigError, ListenerPlan, why_unused};
+use super::remembered_settings;
 use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
@@ -169,6 +170,8 @@ pub fn start(
         plan.take_any_ports();
     }
     let locked_dir = LockedDataDir::open(config.data_dir.as_deref())?;
+    remembered_settings::recall(&locked_dir.dir, &mut config, extras)
+        .map_err(|error| StartError::Broker(error.to_string()))?;
     if !extras.is_secure {
         return start_brokers(config, plan, locked_dir, choice, extras);
     }
@@ -241,6 +244,7 @@ fn start_brokers(
         dir: locked_dir.dir.clone(),
         durability: config.durability,
     };
+    remembered_settings::store(&locked_dir.dir, &config)?;
     for (id, listening) in listeners {
         brokers.launch(id, listening, usize::from(count))?;
     }

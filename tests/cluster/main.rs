@@ -55,6 +55,7 @@ mod released;
 mod remote;
 mod replaced_timestamps;
 mod resend;
+mod restarts;
 mod sasl;
 mod scripting;
 mod secure;

@@ -1,14 +1,15 @@
 //! Turns the brokers' authorizer on or off while they run.
 //!
 //! A broker that is paused or starting finds the order in its queue before it serves a request, and one that starts later
-//! is opened with it. Nothing is stored, so the next start of klar follows its settings again.
+//! is opened with it. The data directory remembers it for the next start of klar.
 
-use klar_model::{AuthorizerSettings, CommandId, one_line};
+use klar_model::{AuthorizerSettings, CommandId, Failure, one_line};
 use klar_runtime::BrokerThreadCommand;
 use tokio::sync::oneshot;
 
 use super::commands::busy_failure;
 use super::{BackgroundResult, BrokerSupervisor, CommandResult};
+use crate::remembered_settings::store_authorizer;
 
 impl BrokerSupervisor {
     /// The command completes once every running broker has the settings.
@@ -23,6 +24,15 @@ impl BrokerSupervisor {
                 .results
                 .push(CommandResult::failed(id, busy_failure(*broker)));
         }
+
+        let stored = store_authorizer(&self.config.dir, self.config.durability, settings.clone());
+        if let Err(error) = stored {
+            let what =
+                format!("The authorizer is unchanged, because klar cannot store it: {error}");
+            let failure = Failure::new("NOT_SAVED", what, "");
+            return self.results.push(CommandResult::failed(id, failure));
+        }
+
         let order = |applied| BrokerThreadCommand::SetAuthorizer {
             settings: settings.clone(),
             applied,

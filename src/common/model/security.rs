@@ -338,7 +338,7 @@ pub enum SecurityCommand {
         key: String,
         value: Option<f64>,
     },
-    /// Turns the authorizer of klar's own brokers on or off, until klar stops.
+    /// Turns the authorizer of klar's own brokers on or off. A data directory remembers it.
     SetAuthorizer {
         settings: Option<AuthorizerSettings>,
     },

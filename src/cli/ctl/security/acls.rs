@@ -46,7 +46,7 @@ pub enum AclsCommand {
     },
     /// Print the smallest set of ACLs that covers what a principal has done
     Suggest(SuggestArguments),
-    /// Turn the authorizer on until klar stops; a resource without ACLs stays open to everybody
+    /// Turn the authorizer on; a resource without ACLs stays open to everybody
     On {
         /// Deny access to a resource without ACLs, as Kafka does by default
         #[arg(long)]
@@ -55,7 +55,7 @@ pub enum AclsCommand {
         #[arg(long = "super-user", value_name = "PRINCIPAL")]
         super_users: Vec<String>,
     },
-    /// Turn the authorizer off until klar stops; the ACLs are kept
+    /// Turn the authorizer off; the ACLs are kept
     Off,
 }
 

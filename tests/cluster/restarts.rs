@@ -1,0 +1,89 @@
+//! What a data directory remembers for its next start.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::program::{Klar, command, ctl, fresh_dir};
+
+const ONE_BROKER: [&str; 4] = ["--port", "0", "--brokers", "1"];
+
+fn start(dir: &Path, options: &[&str]) -> Klar {
+    let place = ["--data-dir", dir.to_str().unwrap()];
+    Klar::with(&[&ONE_BROKER[..], &place[..], options].concat())
+}
+
+fn authorizer(klar: &Klar) -> Value {
+    klar.snapshot()["security"]["authorizer"].clone()
+}
+
+#[test]
+fn a_start_without_the_earlier_retention_keeps_old_records() {
+    let dir = fresh_dir();
+    let mut klar = start(dir.path(), &["--set", "log.retention.ms=-1"]);
+    ctl(&klar, "topics create ledger");
+    ctl(
+        &klar,
+        "produce ledger --value old --timestamp 2020-01-01T00:00:00Z",
+    );
+    klar.terminate();
+
+    // A run in memory has none of these records, so it changes nothing for them.
+    let in_memory = ["--durability", "memory", "--set", "log.retention.ms=1"];
+    start(dir.path(), &in_memory).terminate();
+
+    let mut klar = start(dir.path(), &[]);
+    ctl(&klar, "topics apply-retention ledger");
+    assert!(ctl(&klar, "consume ledger").contains("old"));
+    klar.terminate();
+
+    let klar = start(dir.path(), &["--set", "log.retention.hours=1"]);
+    ctl(&klar, "topics apply-retention ledger");
+    assert_eq!(ctl(&klar, "consume ledger"), "");
+}
+
+#[test]
+fn the_authorizer_stays_on_until_it_is_turned_off() {
+    let dir = fresh_dir();
+    let klar = start(dir.path(), &[]);
+    ctl(&klar, "acls on --deny-by-default --super-user admin");
+    klar.kill();
+
+    // `--secure` has a more open authorizer of its own.
+    let closed = json!({ "super_users": ["User:admin"], "allows_everyone_if_no_acl": false });
+    let mut klar = start(dir.path(), &["--secure"]);
+    assert_eq!(authorizer(&klar), closed);
+    klar.terminate();
+
+    let mut klar = start(dir.path(), &[]);
+    assert_eq!(authorizer(&klar), closed);
+    ctl(&klar, "acls off");
+    klar.terminate();
+
+    assert_eq!(authorizer(&start(dir.path(), &[])), Value::Null);
+}
+
+#[test]
+fn the_frozen_sample_is_read_and_a_damaged_or_newer_file_stops_the_start() {
+    let dir = fresh_dir();
+    let file = dir.path().join("settings.json");
+    let sample = include_str!("../released/settings-1/settings.json");
+    let newer = sample.replace("\"version\": 1", "\"version\": 2");
+
+    for text in [&sample[..20], newer.as_str()] {
+        fs::write(&file, text).unwrap();
+        let mut serve = command();
+        serve.arg("serve").args(ONE_BROKER).arg("--data-dir");
+        let output = serve.arg(dir.path()).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success(), "{error}");
+        assert!(error.contains("settings.json"), "{error}");
+        assert_eq!(fs::read_to_string(&file).unwrap(), text);
+    }
+
+    fs::write(&file, sample).unwrap();
+    let klar = start(dir.path(), &[]);
+    assert_eq!(authorizer(&klar)["super_users"], json!(["User:admin"]));
+    assert_eq!(fs::read_to_string(&file).unwrap(), sample);
+}
