@@ -379,6 +379,7 @@ fn protection_that_cannot_be_provided_stops_the_start_and_no_secret_is_quoted() 
         (BROKER_KEY, "listener.name.ssl.ssl.client.auth=yes", "ssl.client.auth"),
         (BROKER_KEY, "listener.name.ssl.principal.builder.class=My", "cannot load Java classes"),
         (BROKER_KEY, "create.topic.policy.class.name=My", "cannot load Java classes"),
+        (BROKER_KEY, "max.connections.per.ip.overrides=a:5,b:0", "does not limit connections by address"),
         (BROKER_KEY, "delegation.token.secret.key=a-secret", "no delegation tokens"),
         (BROKER_KEY, "ssl.key.password=${file:/a-secret:key}", "no config providers"),
     ];

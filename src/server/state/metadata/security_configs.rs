@@ -72,6 +72,10 @@ pub fn why_unsupported(name: &str, value: &str) -> Option<&'static str> {
         // Together with overrides, this is a list of the hosts that may connect.
         return Some("klar does not limit connections by address");
     }
+    let bans_host = |entry: &str| entry.trim().ends_with(":0");
+    if name == "max.connections.per.ip.overrides" && value.split(',').any(bans_host) {
+        return Some("klar does not limit connections by address");
+    }
     let is_placeholder = |(_, rest): (&str, &str)| {
         let inside = rest.split_once('}');
         inside.is_some_and(|(inside, _)| inside.contains(':'))
