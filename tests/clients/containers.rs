@@ -313,13 +313,19 @@ fn three_brokers_are_reached_through_three_ports() {
 /// The variables are those of the single broker in Apache's own compose files.
 #[test]
 fn variables_of_kafkas_image_and_its_volume_mean_the_same() {
+    records_outlast_the_container("/var/lib/kafka/data", "/tmp/kraft-combined-logs");
+    records_outlast_the_container("/kafka", "/kafka/logs");
+    records_outlast_the_container("/bitnami", "");
+}
+
+fn records_outlast_the_container(mount_point: &str, log_dirs: &str) {
     let Some(engine) = ContainerEngine::get() else {
         return;
     };
     let block = PortBlock::claim();
     let port = block.first;
     let publish = format!("127.0.0.1:{port}:9092");
-    let volume = format!("klar-{}:/var/lib/kafka/data", std::process::id());
+    let volume = format!("klar-{}:{mount_point}", std::process::id());
     let advertised = format!("PLAINTEXT_HOST://127.0.0.1:{port},PLAINTEXT://broker:19092");
     let variables = [
         "KAFKA_NODE_ID=1",
@@ -332,6 +338,7 @@ fn variables_of_kafkas_image_and_its_volume_mean_the_same() {
         "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER",
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
         "KAFKA_NUM_PARTITIONS=2",
+        &format!("KAFKA_LOG_DIRS={log_dirs}"),
         "CLUSTER_ID=4L6g3nShT-eMCtK--X86sw",
     ];
     let mut options = vec![
