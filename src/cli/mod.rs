@@ -47,6 +47,7 @@ mod shell_files;
 mod sim;
 mod time_options;
 mod tools;
+mod unmet_settings;
 mod usage_errors;
 mod value_parsers;
 #[cfg(feature = "window")]

@@ -15,6 +15,7 @@ use serde::Serialize;
 use super::initial_topics;
 use super::listener_notices;
 use super::options::GlobalOptions;
+use super::unmet_settings;
 
 /// The exit code after a broker crash: `EX_SOFTWARE` in sysexits.
 const EXIT_CRASHED: u8 = 70;
@@ -151,6 +152,10 @@ pub fn start_on(
     ports: PortChoice,
 ) -> Result<Cluster, LaunchError> {
     let mut request = options.start_request()?;
+    let implied_dir = request.config.data_dir.as_deref();
+    let implied_dir = implied_dir.filter(|_| options.data_dir.is_none());
+    unmet_settings::refuse(&request.config.settings, &request.extras, implied_dir)?;
+
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
     klar_cluster::discovery::allow_entries_in_home();

@@ -260,6 +260,35 @@ fn a_bad_value_is_reported_under_the_name_of_its_variable() {
 }
 
 #[test]
+fn a_setting_that_would_not_keep_the_records_stops_the_start() {
+    let home = fresh_dir();
+    let volume = home.path().join("volume");
+    let refusal = |options: &[&str], variable: Option<&str>| {
+        let mut serve = command();
+        serve.args(["serve", "--port", "0", "--exit-on-stdin-close"]);
+        serve.env("HOME", home.path()).env_remove("XDG_DATA_HOME");
+        serve.envs(variable.map(|name| (name, &volume)));
+        let output = serve.args(options).output().unwrap();
+        assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), ""));
+        text(&output.stderr).lines().last().unwrap().to_owned()
+    };
+
+    for variable in ["KAFKA_LOG_DIRS", "KAFKA_CFG_LOG_DIR"] {
+        let error = refusal(&[], Some(variable));
+        assert!(error.starts_with(&format!("klar: {variable}: ")), "{error}");
+        assert!(error.contains("--data-dir"), "{error}");
+    }
+    for (setting, advice) in [
+        ("log.dirs=volume", "--data-dir"),
+        ("retention.ms=-1", "did you mean log.retention.ms?"),
+        ("authorizer.class=a", "did you mean authorizer.class.name?"),
+    ] {
+        let error = refusal(&["--set", setting], None);
+        assert!(error.contains(advice), "{error}");
+    }
+}
+
+#[test]
 fn kafka_topics_prints_and_exits_as_kafkas_does() {
     let klar = Klar::with(&ONE_BROKER);
     let error = |why: &str| (1, format!("Error while executing topic command : {why}\n"));
