@@ -1,11 +1,12 @@
 //! Hosts klar's own schema registry: starts and stops it, and keeps its contents for the snapshot. The data
-//! directory remembers whether it is on.
+//! directory remembers whether it is on, and its retired ids (`history_file`).
 //!
 //! The registry runs as a job on its own thread (`service`), and is an ordinary client of the brokers (`schema_log`).
 //! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`). With `--plain-registry` it
 //! has neither TLS nor a login, and therefore listens on loopback only.
 
 mod client_file;
+mod history_file;
 mod login;
 mod ports;
 mod refusals;
@@ -267,6 +268,7 @@ impl RegistryHost {
             protection,
             snapshot: Arc::clone(&snapshot),
             handover: self.handover.clone(),
+            kept_dir: self.kept_dir.clone(),
             reloads: queued_reloads,
         };
         let job = async move |context: &JobContext| service.run(context).await;

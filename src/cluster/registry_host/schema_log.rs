@@ -9,6 +9,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use klar_protocol::records::MAX_DECOMPRESSED_BYTES;
 use klar_registry::{EncodedRecord, MAX_RECORD_BYTES, SchemaRegistry};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::history_file;
 use crate::clients::driver::ClientDriver;
 use crate::clients::range_reader::{RangeEvent, RangeReader};
 use crate::jobs::JobContext;
@@ -68,6 +70,9 @@ pub struct SchemaLog<'a> {
     position: Offset,
     /// The topic that was loaded last, even before the registry was turned off. Loading another one retires its ids.
     last_topic: Option<TopicId>,
+    /// `None` if nothing of the cluster is kept.
+    history_path: Option<PathBuf>,
+    is_history_saved: bool,
     /// A topic that a broker may still report, although it is deleted.
     deleted: Option<TopicId>,
     /// An earlier write, of this registry or of its predecessor, may still appear in the log.
@@ -124,6 +129,7 @@ impl<'a> SchemaLog<'a> {
         registry: &'a RefCell<SchemaRegistry>,
         published: Arc<RegistrySnapshot>,
         last_topic: Option<TopicId>,
+        history_path: Option<PathBuf>,
     ) -> SchemaLog<'a> {
         SchemaLog {
             context,
@@ -136,13 +142,27 @@ impl<'a> SchemaLog<'a> {
             loaded: None,
             position: Offset::ZERO,
             last_topic,
+            history_path,
+            is_history_saved: true,
             deleted: None,
             is_in_doubt: true,
             recent_writes: VecDeque::new(),
         }
     }
 
-    pub fn handover(&self) -> Box<RegistryHandover> {
+    /// Writes the history to its file if it has changed. After a failure, the next change tries again.
+    pub fn save_history(&mut self) {
+        let was_saved = std::mem::replace(&mut self.is_history_saved, true);
+        if !was_saved && let Some(path) = &self.history_path {
+            let history = self.registry.borrow().history();
+            if let Err(error) = history_file::write(path, history, self.last_topic) {
+                tracing::warn!("cannot store the schema ids in {}: {error}", path.display());
+            }
+        }
+    }
+
+    pub fn handover(&mut self) -> Box<RegistryHandover> {
+        self.save_history();
         let (history, topic) = (self.registry.borrow().history(), self.last_topic);
         Box::new(RegistryHandover { history, topic })
     }
@@ -224,9 +244,14 @@ impl<'a> SchemaLog<'a> {
             self.registry.swap(&reloaded);
             self.last_topic = Some(identity.topic);
             (self.loaded, self.producer, self.is_unpublished) = (Some(identity), None, true);
+
+            // From now on, no log has the retired schemas.
+            self.is_history_saved = false;
+            self.save_history();
         } else if self.position < end {
             // After a failure the range is applied again, which leads to the same state.
             self.is_unpublished = true;
+            self.is_history_saved = false;
             reader.apply(self.position..end, self.registry).await?;
         }
         (self.position, self.reader) = (end, Some(reader));

@@ -6,12 +6,13 @@
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klar_base::ids::TopicId;
-use klar_model::{Failure, RegistrySnapshot};
+use klar_model::{Durability, Failure, RegistrySnapshot};
 use klar_registry::{
     HttpLimits, RegistryDecision, RestError, RestRequest, RestResponse, SchemaRegistry,
     UnauthorizedObserver, serve_http,
@@ -21,6 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::client_file::RegistryClientSettings;
+use super::history_file::{self, HISTORY_FILE};
 use super::internal_failure;
 use super::login::RegistryProtection;
 use super::ports::RegistryPorts;
@@ -41,6 +43,8 @@ pub struct RegistryService {
     pub protection: Option<RegistryProtection>,
     pub snapshot: Arc<RegistrySnapshot>,
     pub handover: Box<RegistryHandover>,
+    /// The data directory, unless nothing in it outlives this run.
+    pub kept_dir: Option<PathBuf>,
     /// The service ends when this closes.
     pub reloads: mpsc::Receiver<ReloadRequest>,
 }
@@ -54,12 +58,30 @@ pub struct ReloadRequest {
 type QueuedWrite = (RestRequest, oneshot::Sender<RestResponse>);
 
 impl RegistryService {
+    /// Continues the history of the last klar, unless this one has its own. Returns the file that keeps it.
+    fn load_history(&mut self, durability: Durability) -> Result<Option<PathBuf>, Failure> {
+        // Records that are only in memory end with klar, and their schemas must not reach the disk either.
+        if durability == Durability::Memory {
+            return Ok(None);
+        }
+
+        let path = self.kept_dir.as_ref().map(|dir| dir.join(HISTORY_FILE));
+        if let Some(path) = &path
+            && self.handover.topic.is_none()
+        {
+            *self.handover = history_file::read(path)?;
+        }
+        Ok(path)
+    }
+
     /// Runs until the registry is stopped. It fails only while it starts.
     pub async fn run(mut self, context: &JobContext) -> Result<Box<RegistryHandover>, Failure> {
         let cluster = context.snapshot().await?;
+        let history_path = self.load_history(cluster.durability)?;
         let registry = SchemaRegistry::new(&cluster.cluster_id).with_history(self.handover.history);
         let registry = Rc::new(RefCell::new(registry));
-        let mut log = SchemaLog::new(context, &registry, self.snapshot, self.handover.topic);
+        let topic = self.handover.topic;
+        let mut log = SchemaLog::new(context, &registry, self.snapshot, topic, history_path);
         check_existing_topic(&cluster)?;
         let files = cluster
             .listeners
@@ -223,6 +245,8 @@ async fn follow(
                         failure.what
                     );
                 }
+                // Waiting for a quiet moment saves one file for each of many registrations.
+                log.save_history();
             }
         }
     }

@@ -209,6 +209,58 @@ fn the_registry_follows_its_topic() -> Result<(), ClusterError> {
     Ok(())
 }
 
+fn open_kept(dir: &std::path::Path) -> Result<Cluster, ClusterError> {
+    Ok(Cluster::start(ClusterConfig {
+        data_dir: Some(dir.into()),
+        brokers: Some(1),
+        settings: klar_testing::steady_settings(),
+        ..ClusterConfig::temporary()
+    })?)
+}
+
+#[test]
+fn a_retired_id_keeps_its_schema_after_a_restart() -> Result<(), ClusterError> {
+    for is_on_at_reset in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let cluster = open_kept(dir.path())?;
+        let url = cluster.start_registry()?;
+        assert_eq!(register(&url, "payment"), 1);
+        let payment = fetch(&url, "GET /schemas/ids/1/schema");
+        if !is_on_at_reset {
+            cluster.run(Command::Registry(RegistryCommand::Stop))?;
+        }
+        cluster.reset()?;
+        drop(cluster);
+
+        let cluster = open_kept(dir.path())?;
+        let url = cluster.start_registry()?;
+        assert_eq!(register_with_retries(&url, "refund"), 2);
+        assert_eq!(fetch(&url, "GET /schemas/ids/1/schema"), payment);
+        assert_eq!(register_with_retries(&url, "payment"), 1);
+    }
+    Ok(())
+}
+
+#[test]
+fn the_frozen_history_is_read_and_a_damaged_one_keeps_the_registry_off() -> Result<(), ClusterError>
+{
+    let frozen = include_str!("../../../tests/released/schema-history-1/schema-history.json");
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = open_kept(dir.path())?;
+    let file = dir.path().join("schema-history.json");
+
+    std::fs::write(&file, &frozen[..frozen.len() / 2]).unwrap();
+    let error = cluster.start_registry().unwrap_err().to_string();
+    assert!(error.contains("schema-history.json"), "{error}");
+
+    std::fs::write(&file, frozen).unwrap();
+    let url = cluster.start_registry()?;
+    assert_eq!(fetch(&url, "GET /schemas/ids/1")["schema"], r#""int""#);
+    assert_eq!(fetch(&url, "GET /schemas/ids/2")["schema"], r#""long""#);
+    assert_eq!(register_with_retries(&url, "new"), 4);
+    Ok(())
+}
+
 #[test]
 fn a_topic_that_would_lose_schemas_is_refused() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;

@@ -189,6 +189,37 @@ fn encoded_records_get_the_ids_that_their_schemas_have_now() -> Result<(), Clust
 }
 
 #[test]
+fn an_export_refuses_records_whose_schema_is_in_no_subject() -> Result<(), ClusterError> {
+    let file = r#"
+        schema = [{ subject = "orders-value", text = '"int"' }, { subject = "refunds-value", text = '"long"' }]
+        topic = [{ name = "orders", partitions = 1, records = ["\u0000\u0000\u0000\u0000\u0001x"] }]"#;
+    let cluster = Cluster::with_brokers(1)?;
+    let url = cluster.start_registry()?;
+    apply(&cluster, text(file))?;
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("saved.toml");
+    for deletion in [
+        "DELETE /subjects/orders-value",
+        "DELETE /subjects/orders-value?permanent=true",
+    ] {
+        fetch(&url, deletion);
+        let exported = cluster.run(Command::ExportStart {
+            file: Some(path.clone()),
+            records: 10,
+            replace: false,
+        });
+        let error = exported.unwrap_err().to_string();
+        assert!(
+            error.contains("orders-0, offset 0 has schema id 1"),
+            "{error}"
+        );
+        assert!(!path.exists());
+    }
+    Ok(())
+}
+
+#[test]
 fn a_refused_schema_names_its_line_and_stops_the_records() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
     let file = r#"registry = 0

@@ -1,7 +1,8 @@
 //! Remembers which schema each id has had, because clients cache ids for longer than one `_schemas` exists.
 //!
 //! An id is retired if only an earlier log had it. It still resolves, belongs to no subject, and is assigned again only
-//! to the same schema. The history is in memory, so it ends with the process.
+//! to the same schema. The host stores the history, because records outlast the process. Its serialized form has the
+//! schemas, but not the versions that they were.
 //!
 //! A subject's version can be another schema in the next log. So the references of a remembered schema name unlisted
 //! subjects instead, each of which stands for one id. Deserializers also get these for a live schema, if they may have
@@ -10,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{MAX_SCHEMA_REFERENCES, SchemaReference, SchemaSource};
+use serde::{Deserialize, Serialize};
 
 use crate::metadata::SchemaMetadata;
 use crate::records::{RegistryMode, RegistryRecord};
@@ -25,7 +27,8 @@ pub const UNLISTED_PREFIX: &str = "klar-retired-";
 pub const ORIGINAL_REFERENCES_FLAG: &str = "originalReferences";
 
 /// The schemas of the present log and of earlier ones.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(from = "SavedSchemaHistory", into = "SavedSchemaHistory")]
 pub struct SchemaHistory {
     /// The schemas, without uses, and their unlisted subjects. The ordinary handlers read it.
     pub(crate) state: RegistryState,
@@ -40,6 +43,66 @@ pub struct SchemaHistory {
     log_start: u64,
     total_bytes: usize,
     max_forgotten_id: i32,
+}
+
+/// Both lists begin with the schema that was stored longest ago.
+#[derive(Serialize, Deserialize)]
+struct SavedSchemaHistory {
+    retired: Vec<SavedHistoryEntry>,
+    present: Vec<SavedHistoryEntry>,
+    max_forgotten_id: i32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SavedHistoryEntry {
+    id: i32,
+    guid: String,
+    /// Its references name unlisted subjects.
+    schema: SchemaSource,
+    metadata: SchemaMetadata,
+    original_references: Vec<SchemaReference>,
+}
+
+impl From<SchemaHistory> for SavedSchemaHistory {
+    fn from(history: SchemaHistory) -> SavedSchemaHistory {
+        let entries = history.id_of_sequence.values().map(|id| {
+            let known = &history.state.schemas[id];
+            SavedHistoryEntry {
+                id: *id,
+                guid: known.guid.clone(),
+                schema: known.source.clone(),
+                metadata: known.metadata.clone(),
+                original_references: history.original_references[id].clone(),
+            }
+        });
+
+        let (retired, present) = entries.partition(|entry| history.is_retired(entry.id));
+        SavedSchemaHistory {
+            retired,
+            present,
+            max_forgotten_id: history.max_forgotten_id,
+        }
+    }
+}
+
+impl From<SavedSchemaHistory> for SchemaHistory {
+    fn from(saved: SavedSchemaHistory) -> SchemaHistory {
+        let mut history = SchemaHistory {
+            max_forgotten_id: saved.max_forgotten_id,
+            ..SchemaHistory::default()
+        };
+        let insert_all = |history: &mut SchemaHistory, entries: Vec<SavedHistoryEntry>| {
+            for entry in entries {
+                let schema = StoredSchema::new(entry.schema, entry.metadata, Some(entry.guid));
+                history.insert(entry.id, schema, entry.original_references);
+            }
+        };
+
+        insert_all(&mut history, saved.retired);
+        history.retire_all();
+        insert_all(&mut history, saved.present);
+        history
+    }
 }
 
 /// The GUID keeps the name unique in another registry that it is copied to.
@@ -66,16 +129,20 @@ impl SchemaHistory {
         let Some(source) = pin_references(live, &stored.source) else {
             return self.forget(id);
         };
-        self.remove(id);
 
         let schema = StoredSchema::new(source, stored.metadata.clone(), Some(stored.guid.clone()));
+        self.insert(id, schema, stored.source.references.clone());
+    }
+
+    fn insert(&mut self, id: i32, schema: StoredSchema, original_references: Vec<SchemaReference>) {
+        self.remove(id);
+
         let subject = unlisted_subject(id, &schema);
         let (deleted, bytes) = (false, version_bytes(&subject, &schema));
         let version = StoredVersion { id, deleted, bytes };
         self.state.subjects.insert(subject, [(1, version)].into());
         self.state.schemas.insert(id, schema);
-        self.original_references
-            .insert(id, stored.source.references.clone());
+        self.original_references.insert(id, original_references);
         self.state.max_id = self.state.max_id.max(id);
         self.sequence_of_id.insert(id, self.next_sequence);
         self.id_of_sequence.insert(self.next_sequence, id);

@@ -22,6 +22,7 @@ use klar_start_file::{
 
 use super::export_omissions::{listed, undescribed, unsaved_records};
 use super::read_records::{RecordsByPartition, read_counting_aborted, spans};
+use super::schema_ids::check_exported_ids;
 use super::security;
 use super::share_groups::running_share_consumers;
 use crate::jobs::JobContext;
@@ -122,6 +123,9 @@ async fn read_newest(
     let all = Vec::from_iter(topics.iter().flat_map(|topic| spans(topic, limit)));
     let driver = context.driver().await?;
     let (records, aborted) = read_counting_aborted(driver, all, Isolation::ReadCommitted).await?;
+    if let Some(registry) = &snapshot.registry {
+        check_exported_ids(context, registry, &records).await?;
+    }
 
     let mut left_out = unsaved_records(snapshot, topics, limit);
     left_out.extend(ReadOmission::aborted(aborted));

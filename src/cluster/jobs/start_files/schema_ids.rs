@@ -1,4 +1,5 @@
-//! Gives a start file's already encoded records the ids that their schemas have in this registry.
+//! Gives a start file's already encoded records the ids that their schemas have in this registry, and keeps
+//! records out of an export that does not have their schemas.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +10,7 @@ use klar_files::FileRecord;
 use klar_model::{Failure, RecordPart, RegistrySnapshot, SchemaQuery, TopicFormats};
 use klar_start_file::{StartFile, StartSchema};
 
+use super::read_records::RecordsByPartition;
 use crate::clients::decoding::{SchemaFinder, TopicDecoder, record_input};
 use crate::jobs::JobContext;
 
@@ -57,12 +59,7 @@ impl ChangedSchemaIds {
                     };
 
                     // A number may begin like a schema id, and must not be changed.
-                    let input = record_input(Offset::ZERO, &changed);
-                    let format =
-                        decoder.call(|decoder| decoder.write_json(&input, part, &mut Vec::new()));
-                    if let Ok(Some(format)) = format.await?
-                        && format.has_schema_id()
-                    {
+                    if decodes_by_id(&mut decoder, &changed, part).await? {
                         *record = changed;
                     }
                 }
@@ -85,5 +82,71 @@ impl ChangedSchemaIds {
         };
         bytes.as_mut()?[1..marker.len].copy_from_slice(&id.to_be_bytes());
         Some(changed)
+    }
+}
+
+async fn decodes_by_id(
+    decoder: &mut TopicDecoder,
+    record: &FileRecord,
+    part: RecordPart,
+) -> Result<bool, Failure> {
+    let input = record_input(Offset::ZERO, record);
+    let format = decoder.call(|decoder| decoder.write_json(&input, part, &mut Vec::new()));
+    Ok(matches!(format.await?, Ok(Some(format)) if format.has_schema_id()))
+}
+
+/// Fails if a record has the id of a deleted or retired schema. A start file has only the subjects' schemas, so the record
+/// would lose its schema, or be decoded with the one that gets its id.
+pub async fn check_exported_ids(
+    context: &JobContext,
+    registry: &RegistrySnapshot,
+    exported: &RecordsByPartition,
+) -> Result<(), Failure> {
+    let versions = registry
+        .subjects
+        .iter()
+        .flat_map(|subject| &subject.versions);
+    let listed: BTreeSet<i32> = versions.map(|version| version.id).collect();
+    let assigned_ids = 1..=i32::try_from(listed.len()).unwrap_or(i32::MAX);
+    let finder = SchemaFinder::for_cluster(context.requests.clone());
+
+    for ((topic, partition), records) in exported {
+        let mut decoder = TopicDecoder::new(topic, TopicFormats::default(), finder.clone());
+        for (offset, record) in records {
+            for part in [RecordPart::Key, RecordPart::Value] {
+                let Some((id, is_doubtful)) = apparent_id(record, part) else {
+                    continue;
+                };
+                if listed.contains(&id) {
+                    continue;
+                }
+
+                // A permanently deleted schema decodes nothing, but a new registry would assign its id.
+                let gets_another_schema = !is_doubtful && assigned_ids.contains(&id);
+                if gets_another_schema || decodes_by_id(&mut decoder, record, part).await? {
+                    return Err(Failure::new(
+                        "NOT_EXPORTED",
+                        format!(
+                            "{topic}-{partition}, offset {offset} has schema id {id}, which is in no subject"
+                        ),
+                        "Register that schema again, delete its records, or export no records",
+                    ));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The schema id that a key or value seems to have, and whether it could well be a number instead.
+fn apparent_id(record: &FileRecord, part: RecordPart) -> Option<(i32, bool)> {
+    let marker = schema_marker(&record_input(Offset::ZERO, record), part)?;
+    let payload = match part {
+        RecordPart::Key => record.key.as_deref()?,
+        RecordPart::Value => record.value.as_deref()?,
+    };
+    match marker.query {
+        SchemaQuery::Id(id) => Some((id, marker.is_doubtful(payload))),
+        _ => None,
     }
 }
