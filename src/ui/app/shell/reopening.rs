@@ -1,7 +1,7 @@
 //! Keeps each cluster's location in the preferences, and returns to it when the window opens.
 
 use egui::Context;
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, Durability};
 use klar_query::reported;
 use klar_query::source_profile::SourceProfile;
 
@@ -102,7 +102,8 @@ impl LocationKeeper {
             && state.location.view != ViewKey::Start
         {
             let is_relayed = state.attachment.is_some() && state.data_dir.is_none();
-            to_store(state, snapshot, is_polled || is_relayed)
+            let is_in_memory = snapshot.durability == Durability::Memory;
+            to_store(state, snapshot, is_polled || is_relayed || is_in_memory)
                 .put_into(&mut state.preferences.locations);
         }
     }
@@ -133,7 +134,8 @@ fn show(state: &mut UiState, snapshot: &ClusterSnapshot, mut location: WindowLoc
     *state.features.get_mut() = LocationHistory::default();
 }
 
-/// The location without what is valid in this run only. `hides_records` also omits filters that may quote a record.
+/// The location without what is valid in this run only. `hides_records` also omits all filters, because any
+/// text in them may come from a record.
 fn to_store(state: &UiState, snapshot: &ClusterSnapshot, hides_records: bool) -> StoredLocation {
     use SelectedItem::{Connection, Consumer, Event, Producer, Request, Run};
 
@@ -150,8 +152,8 @@ fn to_store(state: &UiState, snapshot: &ClusterSnapshot, hides_records: bool) ->
 
     let mut topic_filters = state.topic_filters.entries.clone();
     if hides_records {
-        topic_filters.retain(|(topic, _)| !state.topic_filters.quoting_records.contains(topic));
-        location.filters.activity.filter.clear();
+        topic_filters.clear();
+        location.filters = Default::default();
     }
 
     StoredLocation {

@@ -1,7 +1,5 @@
 //! What the window remembers of each topic of one cluster: its last filter, and where its search reads.
 
-use std::collections::BTreeSet;
-
 use crate::context::record_search::RecordSearchOptions;
 
 const MAX_TOPIC_RANGES: usize = 32;
@@ -14,8 +12,6 @@ const MAX_TOPIC_FILTER_BYTES: usize = 32 * 1024;
 pub struct TopicFilters {
     /// Topics and their filters, the oldest change first.
     pub entries: Vec<(String, String)>,
-    /// The topics into whose filter klar has copied a part of a record.
-    pub quoting_records: BTreeSet<String>,
     /// The topics that show only the latest record of each key, the oldest choice first.
     pub latest_per_key: Vec<String>,
     /// Topics with their range, partition and sort, the oldest change first.
@@ -47,10 +43,6 @@ impl TopicFilters {
         if self.ranges.len() > MAX_TOPIC_RANGES {
             self.ranges.remove(0);
         }
-    }
-
-    pub fn mark_as_quoting(&mut self, topic: &str) {
-        self.quoting_records.insert(topic.to_owned());
     }
 
     pub fn set(&mut self, topic: &str, filter: &str) {

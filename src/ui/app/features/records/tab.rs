@@ -339,7 +339,6 @@ impl TopicRecords {
                 self.search.restart();
             }
             RecordsRequest::Narrow(condition) => {
-                view.state.topic_filters.mark_as_quoting(&topic.name);
                 view.state.navigate(NavigationTarget::NewHistoryEntry);
                 let filter = narrowed_filter(self.search.filter(), &condition);
                 self.search.typed.set(filter);
@@ -414,7 +413,6 @@ impl TopicRecords {
                     draw_buttons(ui, view);
                 }
                 if let Some(example) = controls::draw_filter_help(ui, fields) {
-                    view.state.topic_filters.mark_as_quoting(&topic.name);
                     self.search.typed.set(example);
                 }
                 ui.with_layout(Layout::left_to_right(Align::Center), |ui| {

@@ -167,7 +167,7 @@ fn an_unreadable_location_loses_no_other_setting() {
 }
 
 #[test]
-fn filters_that_quote_a_remote_record_are_not_stored() {
+fn no_filter_of_a_remote_cluster_is_stored() {
     let home = tempfile::tempdir().unwrap();
     let mut window = start(&crate::remote::fake::unlocked(), home.path(), |_| {});
     visit(&mut window, "payments", "refund");
@@ -182,12 +182,14 @@ fn filters_that_quote_a_remote_record_are_not_stored() {
             .contains("secret")
     );
     state(&mut window).find_in_all_topics("secret");
+    state(&mut window).location.filters.groups = "secret".into();
     a_second_later(&mut window);
     window.state_mut().close();
 
     let stored = std::fs::read_to_string(home.path().join("window.json")).unwrap();
+    assert!(stored.contains("topic_filters"), "{stored}");
     assert!(
-        stored.contains("refund") && !stored.contains("secret"),
+        !stored.contains("refund") && !stored.contains("secret"),
         "{stored}"
     );
 }
