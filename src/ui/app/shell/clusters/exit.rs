@@ -1,6 +1,7 @@
 //! Closing the window, and switching its project: what to ask first, and what the process does afterwards.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use egui::{Context, Key, Modifiers, Ui, ViewportCommand};
@@ -17,7 +18,8 @@ use super::{MainWindow, OWN_TAB};
 use crate::context::state::projects::{Project, ProjectRequest, WindowExit};
 
 const MAX_NAMED_APPLICATIONS: usize = 4;
-/// A hidden window reads no snapshots, so its last one may predate an application. It reads this many before it decides.
+const MAX_NAMED_TOPICS: usize = 4;
+/// A hidden window reads no snapshots, so its last one may predate an application or a record. It reads this many before it decides.
 const REFRESH_READS: usize = 5;
 const REFRESH_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -176,6 +178,7 @@ impl MainWindow {
 
         let has_applications = connected.is_some();
         let mut consequences = Vec::from_iter(connected);
+        consequences.extend(self.find_temporary_records());
         let snapshot = self.tabs[OWN_TAB].app.source.peek_latest();
         let is_switch = matches!(exit, Some(WindowExit::Switch(_)));
         let was_kept =
@@ -220,11 +223,37 @@ impl MainWindow {
     fn find_applications(&self) -> Option<String> {
         let own = &self.tabs[OWN_TAB].app;
         self.project().filter(|_| !own.state.is_detached())?;
+        connected_applications(&self.fresh_own_snapshot())
+    }
+
+    /// Names the records that end with the local cluster of `klar --connect`, if it has any.
+    fn find_temporary_records(&self) -> Option<String> {
+        let own = &self.tabs[OWN_TAB].app;
+        if !self.is_opened_for_remote || own.source.peek_latest().data_dir.is_some() {
+            return None;
+        }
+
+        let snapshot = self.fresh_own_snapshot();
+        let filled = snapshot.topics.iter().filter(|topic| {
+            let mut logs = topic.partitions.iter();
+            !topic.internal && logs.any(|log| log.log_end > log.log_start)
+        });
+        let names = Vec::from_iter(filled.map(|topic| topic.name.clone()));
+        (!names.is_empty()).then(|| {
+            format!(
+                "The local cluster is temporary, so closing deletes its records in {}.",
+                join_at_most(&names, MAX_NAMED_TOPICS)
+            )
+        })
+    }
+
+    fn fresh_own_snapshot(&self) -> Arc<ClusterSnapshot> {
+        let source = &self.tabs[OWN_TAB].app.source;
         for _ in 0..REFRESH_READS {
-            own.source.latest();
+            source.latest();
             std::thread::sleep(REFRESH_INTERVAL);
         }
-        connected_applications(&own.source.latest())
+        source.latest()
     }
 
     /// Returns false once the user has answered.

@@ -57,6 +57,8 @@ pub struct MainWindow {
     title: String,
     /// What the title calls klar's own cluster, unless it is the default one.
     own_title: Option<String>,
+    /// The command line has named another cluster, so klar's own may be temporary without the user having chosen that.
+    is_opened_for_remote: bool,
     /// Set once the window is to close.
     exit: Option<WindowExit>,
 }
@@ -123,6 +125,7 @@ impl MainWindow {
             repaint_delay: Duration::ZERO,
             title: "klar".into(),
             own_title: None,
+            is_opened_for_remote: false,
             exit: None,
         }
     }
@@ -143,6 +146,7 @@ impl MainWindow {
         mut cluster: ClusterConnectionConfig,
         access: Option<ClusterAccess>,
     ) {
+        self.is_opened_for_remote = true;
         let Some(access) = access else {
             return self.open_form(ctx, cluster, true);
         };

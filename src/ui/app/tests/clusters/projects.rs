@@ -56,6 +56,29 @@ fn closing_asks_only_while_applications_are_connected_and_can_remember_the_answe
 }
 
 #[test]
+fn closing_asks_before_it_deletes_the_records_beside_a_remote_cluster() {
+    for (is_temporary, has_records) in [(true, true), (true, false), (false, true)] {
+        let home = tempfile::tempdir().unwrap();
+        let fixture = Fixture::shop();
+        fixture.edit(move |snapshot| {
+            snapshot.topics.retain(|_| has_records);
+            if is_temporary {
+                snapshot.data_dir = None;
+            }
+        });
+        let mut user = WindowDriver::on(fixture, home.path(), ABSENT, harness::SIZES[0]);
+        user.connect("billing", false, &guarded());
+
+        if is_temporary && has_records {
+            assert_eq!(close(&mut user), None);
+            assert!(user.sees("closing deletes its records in"));
+            user.click("Close window");
+        }
+        assert_eq!(close(&mut user), Some(WindowExit::Stop));
+    }
+}
+
+#[test]
 fn the_menu_lists_recent_projects_and_asks_before_it_switches_under_applications() {
     let home = tempfile::tempdir().unwrap();
     close(&mut open_project(home.path(), "bank", false));
