@@ -112,13 +112,31 @@ fn join_with_heartbeat(klar: &Klar, id: &str) -> MemberProcess {
 }
 
 #[test]
-fn a_restart_removes_the_own_consumers_of_a_killed_klar_and_no_other_member() {
+fn a_start_file_s_consumer_does_not_join_an_application_s_group() {
     let (dir, files) = (fresh_dir(), fresh_dir());
     let klar = start(dir.path());
     let _application = join_with_heartbeat(&klar, "application");
+    wait_for_members(&klar, 1);
+
+    let file = files.path().join("own.toml");
+    let consumer =
+        "consumer = [{ group = 'billing', topic = 'orders', group_protocol = 'consumer' }]";
+    std::fs::write(&file, consumer).unwrap();
+    let refused = klar.ctl(&["apply", file.to_str().unwrap()]);
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success());
+    assert!(error.contains("another program uses this group"), "{error}");
+    assert!(klar.snapshot()["consumers"].as_array().unwrap().is_empty());
+}
+
+#[test]
+fn a_restart_removes_the_own_consumers_of_a_killed_klar_and_no_other_member() {
+    let (dir, files) = (fresh_dir(), fresh_dir());
+    let klar = start(dir.path());
     let file = files.path().join("own.toml");
     std::fs::write(&file, OWN_CONSUMERS).unwrap();
     klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+    let _application = join_with_heartbeat(&klar, "application");
 
     let members_of = |snapshot: &Value, name: &str| -> Option<Vec<Value>> {
         let lists = ["groups", "share_groups"].map(|list| snapshot[list].as_array());

@@ -104,6 +104,21 @@ fn free_member_number(snapshot: &ClusterSnapshot, group: &str) -> Option<u32> {
     (1..).find(|number| !taken.contains(&u64::from(*number)))
 }
 
+/// Whether a member of klar's could take records from an application in this group of klar's own cluster. An empty group
+/// may hold the backlog of one that ran before klar started.
+pub fn may_belong_to_application(snapshot: &ClusterSnapshot, name: &str) -> bool {
+    let has_offsets = snapshot
+        .group(name)
+        .is_some_and(|group| !group.offsets.is_empty())
+        || snapshot
+            .share_group(name)
+            .is_some_and(|group| !group.partitions.is_empty());
+    let mut interrupted = snapshot.interrupted_clients.iter();
+    let had_own_member = AnyConsumer::all(snapshot).any(|own| own.group() == Some(name))
+        || interrupted.any(|kept| kept.group.as_deref() == Some(name));
+    snapshot.is_used_by_application(name) || (has_offsets && !had_own_member)
+}
+
 /// A name that no group has.
 pub fn new_group_name(snapshot: &ClusterSnapshot) -> String {
     free_name(&GROUP_NAMES, "group-", |name| {

@@ -12,10 +12,11 @@ use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{DeletionPreview, ResetRow};
 use klar_model::{
     ClusterSnapshot, Command, CommandProperty, FactKind, PartitionSnapshot, RegistryCommand,
-    StartFrom,
+    ShareCommand, StartFrom,
 };
 
 pub use self::schemas::SOFT_DELETE_WARNING;
+use crate::added_clients::may_belong_to_application;
 use crate::any_group::AnyGroup;
 use crate::replicas::brokers_text;
 use crate::reported::{self, UNKNOWN, or_unknown};
@@ -57,10 +58,22 @@ pub enum ConfirmedResourceKind {
     Cluster,
 }
 
-/// `None` for a harmless command, and for any command to a cluster whose writes are not guarded.
+/// `None` for a harmless command. If a cluster's writes are not guarded, only joining an application's group has a preview.
 pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<DestructivePreview> {
+    if SourceProfile::of(snapshot).guards_writes {
+        return guarded_preview(snapshot, command);
+    }
+
+    let (group, members) = joined_group(command)?;
+    if !may_belong_to_application(snapshot, group) {
+        return None;
+    }
+    join_group(snapshot, group, members)
+}
+
+fn guarded_preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<DestructivePreview> {
     use Command::*;
-    if !SourceProfile::of(snapshot).guards_writes || !command.is(CommandProperty::Destructive) {
+    if !command.is(CommandProperty::Destructive) {
         return None;
     }
     let cluster = reported::cluster_name(snapshot);
@@ -365,6 +378,19 @@ pub fn overwritten_offsets(snapshot: &ClusterSnapshot, command: &Command) -> Opt
         group.clone(),
         offsets.iter().map(row).collect::<Option<_>>()?,
     ))
+}
+
+/// The group in which a command starts klar's own consumers, and how many.
+pub fn joined_group(command: &Command) -> Option<(&str, u32)> {
+    match command {
+        Command::StartConsumers(request) => Some((request.plan.group()?, request.members)),
+        Command::Share(share) => match &**share {
+            ShareCommand::StartConsumers { plan, members } => Some((plan.group.as_str(), *members)),
+            _ => None,
+        },
+        Command::AsUser { run, .. } => joined_group(run),
+        _ => None,
+    }
 }
 
 /// A member in an application's group consumes records in its place.

@@ -23,7 +23,7 @@ use super::resume::{EarlierWrites, TopicComparison};
 use super::schemas::apply_registry;
 use super::security::SecuritySteps;
 use super::share_groups::{
-    LOADING_GROUPS, apply_share_groups, are_coordinators_ready, start_share_consumers,
+    LOADING_GROUPS, apply_share_groups, are_coordinators_ready, join_refusal, start_share_consumers,
 };
 use super::write_records::{MissingRecords, encode_records, write_records};
 use crate::LISTENER_SETTINGS;
@@ -414,6 +414,11 @@ async fn start_clients(
             Some(group) => format!("{} × consumer of group {group}", missing.members),
             None => format!("consumer of {}", missing.plan.subject()),
         };
+        let group = missing.plan.group();
+        if let Some(failure) = group.and_then(|group| join_refusal(&snapshot, group)) {
+            report.fail(&subject, failure);
+            continue;
+        }
         let started = context.run(missing.into_command());
         if let Some(done) = report.record(&subject, "started", started.await) {
             report.created.consumers.extend(done.consumers);

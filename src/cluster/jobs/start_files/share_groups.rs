@@ -173,6 +173,17 @@ async fn set_start_offsets(
     context.wait_until(what, are_visible).await.map(|_| true)
 }
 
+/// Why a file's consumers of either kind may not join this group.
+pub fn join_refusal(snapshot: &ClusterSnapshot, group: &str) -> Option<Failure> {
+    snapshot.is_used_by_application(group).then(|| {
+        Failure::new(
+            "GROUP_IN_USE",
+            "another program uses this group, and would not receive the records that klar reads",
+            "Name another group, or add the member on the group's page in the window",
+        )
+    })
+}
+
 /// Starts the share consumers that are missing for each plan.
 pub async fn start_share_consumers(
     context: &JobContext,
@@ -192,6 +203,10 @@ pub async fn start_share_consumers(
             continue;
         }
         let subject = format!("{members} × consumer of share group {}", plan.group);
+        if let Some(failure) = join_refusal(snapshot, &plan.group) {
+            report.fail(&subject, failure);
+            continue;
+        }
         let plan = plan.clone();
         let started = context.run(Command::share(ShareCommand::StartConsumers {
             plan,

@@ -408,6 +408,37 @@ impl ConsumerState {
 }
 
 impl crate::ClusterSnapshot {
+    /// Whether a program other than klar is a member of the group, or was the last to fetch for it in some partition.
+    #[doc(hidden)]
+    pub fn is_used_by_application(&self, group: &str) -> bool {
+        // A consumer learns its member id later than the coordinator, and its member may outlast its place in the snapshot.
+        let is_own = |client_id: &str| {
+            let mut shared = self.share_consumers.iter();
+            client_id.starts_with(DEFAULT_CLIENT_ID_PREFIX)
+                || self.consumers.iter().any(|own| own.client_id == client_id)
+                || shared.any(|own| own.client_id == client_id)
+        };
+        if let Some(found) = self.share_group(group) {
+            return found
+                .members
+                .iter()
+                .any(|member| !is_own(&member.client_id));
+        }
+        let Some(found) = self.group(group) else {
+            return false;
+        };
+
+        let deliveries = self.deliveries.group(group).into_iter();
+        let mut fetchers = deliveries
+            .flat_map(|known| &known.partitions)
+            .filter_map(|partition| partition.consumer.as_ref());
+        found
+            .members
+            .iter()
+            .any(|member| !is_own(&member.client_id))
+            || fetchers.any(|client| !client.is_own && !is_own(&client.client_id))
+    }
+
     /// Finds klar's own consumer behind a group member. A crashed consumer matches until the coordinator notices the
     /// crash.
     pub fn own_member(&self, group: &str, member: &str) -> Option<&ConsumerSnapshot> {

@@ -34,11 +34,14 @@ impl ViewContext<'_> {
         }
         self.state.awaiting_loss = loss;
 
-        // One hanging transaction takes one command for each of its partitions.
-        let is_marker = |command: &Command| matches!(command, Command::AbortHanging { .. });
+        // One hanging transaction takes one command for each of its partitions, and a restart one for each member.
+        let is_of_series = |command: &Command| {
+            matches!(command, Command::AbortHanging { .. })
+                || destructive::joined_group(command).is_some()
+        };
         if !(self.is_awaiting_confirmation()
-            && is_marker(&command)
-            && self.state.awaiting_confirmation.iter().all(is_marker))
+            && is_of_series(&command)
+            && self.state.awaiting_confirmation.iter().all(is_of_series))
         {
             self.state.awaiting_confirmation.clear();
         }
@@ -88,8 +91,11 @@ impl ViewContext<'_> {
     pub fn close_confirmation(&mut self) {
         let is_due = self.is_awaiting_confirmation() && self.state.dialog_sent.is_none();
         self.state.dialog = None;
-        if let Some(harmless) = self.state.awaiting_confirmation.pop().filter(|_| is_due) {
-            self.send(harmless);
+        let held = std::mem::take(&mut self.state.awaiting_confirmation);
+        if is_due {
+            for harmless in held {
+                self.send(harmless);
+            }
         }
     }
 

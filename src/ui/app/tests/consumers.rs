@@ -21,6 +21,7 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open, shows, type_over};
 use crate::legibility::is_fully_visible;
+use crate::remote::confirmation::confirm;
 use crate::values::{command_outcome, create_topic};
 
 fn plan() -> ConsumerPlan {
@@ -527,6 +528,8 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
     window.run();
     window.get_by_label("Start klar's 3 members again").click();
     window.run();
+    assert_eq!(fixture.commands(), stops, "an application has joined");
+    confirm(&mut window, "billing");
     let again = StartConsumersRequest::new(plan(), 1).into_command();
     assert_eq!(
         fixture.commands()[3..],

@@ -21,6 +21,7 @@ use crate::group_moves::drag;
 use crate::groups::{commit, group, member};
 use crate::harness::*;
 use crate::legibility::{elided_within, is_fully_visible, texts_within};
+use crate::remote::confirmation::confirm;
 use crate::values::record_at;
 use crate::what_if::click;
 
@@ -265,6 +266,24 @@ fn seeking_or_joining_an_application_s_group_only_opens_a_panel() {
     crate::problems::click(&mut window, "Add a member");
     assert!(state(&mut window).shows_consume_panel());
     assert_eq!(fixture.commands(), []);
+}
+
+#[test]
+fn a_member_beside_an_application_gets_a_new_group_unless_the_user_confirms() {
+    let fixture = lagging(3, 0.0);
+    let mut window = open_fake(&fixture);
+    crate::problems::click(&mut window, "Add a member");
+    assert_eq!(window.get_by_label("Group id").value().unwrap(), "try-1");
+
+    type_over(&mut window, "Group id", "billing");
+    crate::problems::click(&mut window, "Start consuming");
+    assert_eq!(fixture.commands(), []);
+
+    confirm(&mut window, "billing");
+    let [Command::StartConsumers(request)] = &fixture.commands()[..] else {
+        panic!("{:?}", fixture.commands());
+    };
+    assert_eq!(request.plan.group(), Some("billing"));
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use egui::{ComboBox, Event, Key, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
-use klar_query::format;
 use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::time_field::field_hint;
@@ -165,15 +164,6 @@ fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     ) && let Some(group) = AnyGroup::find(view.snapshot, &name)
     {
         form.prefill_for_group(group);
-    }
-    let known = AnyGroup::find(view.snapshot, form.group.trim());
-    if let Some(group) = known {
-        let members = group.member_count() as u64;
-        let text = format!(
-            "It has {}. What klar's member reads counts as read for the whole group.",
-            format::pluralize(members, "member")
-        );
-        widgets::small_wrapped(ui, &text);
     }
 }
 

@@ -6,10 +6,10 @@ use klar_model::{
     AutoOffsetReset, Command, ConsumerRequest, MAX_PRODUCER_RATE, ReadFrom, RecordAddress,
 };
 use klar_query::added_clients::{
-    add_member_command, add_producer_command, first_member, new_group_name, parse_keys,
+    add_member_command, add_producer_command, first_member, may_belong_to_application,
+    new_group_name, parse_keys,
 };
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::AnyConsumer;
 use klar_widgets::typed_number::parse_within;
 
 use super::number_of_replicas;
@@ -125,18 +125,9 @@ pub fn takes_made_up_values(view: &mut ViewContext<'_>, topic: &str) -> bool {
     !view.profile().guards_writes && !has_application && newest_values::are_plain(view, topic)
 }
 
-/// Whether the group is known to be only klar's. An empty group may hold the backlog of an application that has stopped.
 fn is_own_group(view: &ViewContext<'_>, traffic: &TopicTraffic<'_>) -> bool {
-    let name = traffic.group.map(AnyGroup::name);
-    let snapshot = view.snapshot;
-    let is_known = AnyConsumer::all(snapshot).any(|own| own.group() == name)
-        || snapshot
-            .interrupted_clients
-            .iter()
-            .any(|kept| kept.group.as_deref() == name);
-    is_known
-        && !view.profile().guards_writes
-        && traffic.members.iter().all(|member| member.own.is_some())
+    let is_own = |group: AnyGroup<'_>| !may_belong_to_application(view.snapshot, group.name());
+    !view.profile().guards_writes && traffic.group.is_some_and(is_own)
 }
 
 /// Starts a producer with the menu's rate and keys, or opens the menu, which shows what it would write instead.
@@ -171,10 +162,10 @@ pub fn add_member(view: &mut ViewContext<'_>, traffic: &TopicTraffic<'_>) {
         return add_group(view, topic, AutoOffsetReset::Earliest);
     };
 
-    // One of klar's consumers would take records away from an application, so the user confirms it in the panel.
+    // One of klar's consumers would take records away from an application, so the panel proposes a new group.
     if !is_own_group(view, traffic) {
         view.state
-            .navigate(NavigationTarget::AddMember(group.name().to_owned()));
+            .navigate(NavigationTarget::ConsumeFrom(topic.clone()));
     } else {
         view.send_reporting_failure(add_member_command(view.snapshot, topic, group.name()));
     }

@@ -16,7 +16,7 @@ use crate::fixture::NOW_MS;
 use crate::harness::{Window, a_second_later, is_disabled, press_on_view, type_over};
 use crate::problems::click;
 
-fn confirm(window: &mut Window, name: &str) {
+pub fn confirm(window: &mut Window, name: &str) {
     type_over(window, "Name to confirm", name);
     window.key_press(Key::Enter);
     window.run();

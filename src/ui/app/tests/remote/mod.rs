@@ -1,6 +1,6 @@
 //! Tests of the window on a remote cluster: it shows only what is reported, and requests only the visible rows.
 
-mod confirmation;
+pub mod confirmation;
 pub mod fake;
 pub mod live;
 

@@ -9,6 +9,7 @@ use klar_model::*;
 use super::fake::{self, GROUP, TOPIC};
 use super::{alter, check_screen, click, click_containing, on_tab, open, state};
 use crate::harness::type_over;
+use crate::remote::confirmation::confirm;
 
 fn new_share_group(state: &mut UiState) {
     consume_from(state, TOPIC);
@@ -55,6 +56,8 @@ fn a_member_is_added_from_the_page() {
     window.get_by_label("Group: mailers is a share group");
     click(&mut window, "Share group");
     click(&mut window, "Start consuming");
+    assert_eq!(fixture.commands(), [], "an application is a member");
+    confirm(&mut window, GROUP);
     let (plan, members) = (fake::plan(ShareBehaviour::Accept), 1);
     let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
@@ -122,9 +125,11 @@ fn clients_lists_share_consumers_and_a_crashed_one_can_be_restarted() {
     click(&mut window, "Consumer 2");
     assert!(window.query_by_label("Accept, consumer 2").is_none());
     click(&mut window, "Restart consumer 2");
+    confirm(&mut window, GROUP);
     let (plan, members) = (fake::plan(ShareBehaviour::Hang), 1);
     let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
+    state(&mut window).dialog = None;
     state(&mut window).open_group(GROUP);
     window.run();
     window.get_by_label("klar-consumer-2: crashed");
