@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use klar_model::{AclOperation, AclPermission, ClusterSnapshot, CompatibilityLevel, Durability};
+use klar_model::{AclOperation, AclPermission, CompatibilityLevel, Durability};
 use serde::Deserialize;
 
 use super::metric::{LessonMetric, LessonProbe};
@@ -56,9 +56,6 @@ pub struct Lesson {
     /// Whether it breaks brokers or links or changes the clock, which affects every user of the cluster.
     #[serde(skip)]
     pub is_disruptive: bool,
-    /// Whether it takes a broker away, so that the other controllers must be a majority.
-    #[serde(skip)]
-    pub kills_brokers: bool,
     /// The file that it was read from; `None` for a built-in lesson.
     #[serde(skip)]
     pub path: Option<PathBuf>,
@@ -323,24 +320,6 @@ impl Lesson {
     /// Whether it is a broken system that the learner diagnoses and repairs in the ordinary views.
     pub fn is_incident(&self) -> bool {
         self.stage.layout == StageLayout::Views
-    }
-
-    /// The lesson's topic, group and producer names that are already in use.
-    pub fn conflicting_names(&self, snapshot: &ClusterSnapshot) -> Vec<&str> {
-        let exists = |name: &&String| {
-            snapshot.topic(name).is_some()
-                || snapshot.group(name).is_some()
-                || snapshot.share_group(name).is_some()
-        };
-        let is_running = |name: &&String| {
-            snapshot
-                .producers
-                .iter()
-                .any(|one| one.running && one.plan.name == **name)
-        };
-        let producers = self.producer_names.iter().filter(is_running);
-        let taken: BTreeSet<&String> = self.names.iter().filter(exists).chain(producers).collect();
-        taken.into_iter().map(String::as_str).collect()
     }
 
     /// The start file name under which the cluster records what the lesson created.

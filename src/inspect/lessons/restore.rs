@@ -181,10 +181,6 @@ impl ClusterChanges {
         self.wanted_down.get(&broker) == Some(&true)
     }
 
-    pub fn wants_any_down(&self) -> bool {
-        self.wanted_down.values().any(|is_down| *is_down)
-    }
-
     /// Whether time is paused because the lesson wants it so.
     pub fn wants_pause(&self) -> bool {
         self.wants_pause

@@ -490,7 +490,7 @@ impl LessonRun {
                 self.undo_commands += usize::from(is_sent && !elects);
                 self.removals += u32::from(is_sent && removes);
             }
-            // The window offers to remove what is left.
+            // What is left goes with the practice cluster.
             Err(_) => self.end(),
         }
     }

@@ -103,7 +103,6 @@ impl Lesson {
             lesson: &lesson,
             facts: LessonFacts::default(),
             is_disruptive: false,
-            kills_brokers: false,
         };
         for (step, position) in lesson.steps.iter().zip(&positions.step) {
             let checked = checker.check_step(step);
@@ -111,8 +110,7 @@ impl Lesson {
         }
         let checked = super::incident::check_story(&lesson, |text| checker.check_text(text));
         checked.map_err(|mistake| mistake.locate(text, 0))?;
-        (lesson.is_disruptive, lesson.kills_brokers) =
-            (checker.is_disruptive, checker.kills_brokers);
+        lesson.is_disruptive = checker.is_disruptive;
 
         let mut applications = lesson.applications.clone();
         for (application, position) in applications.iter_mut().zip(&positions.application) {
@@ -253,7 +251,6 @@ struct StepChecker<'a> {
     facts: LessonFacts,
     /// Whether one of the commands so far is disruptive.
     is_disruptive: bool,
-    kills_brokers: bool,
 }
 
 impl StepChecker<'_> {
@@ -463,7 +460,6 @@ impl StepChecker<'_> {
                 format!("a lesson cannot run `{name}`, because klar could not undo it"),
             );
         }
-        self.kills_brokers |= changes.wants_any_down();
         self.is_disruptive |= command.is(CommandProperty::Disruptive);
         if let Command::Inject(rule) = &command {
             return self.check_injection(rule);

@@ -1,10 +1,10 @@
-//! How the window reaches clusters that klar does not run, without depending on the crate that connects to them.
+//! How the window reaches other clusters than its own, without depending on the crate that connects to them.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use klar_connection::ClusterAccess;
-use klar_model::UnfinishedCopy;
+use klar_model::{Durability, UnfinishedCopy};
 
 use crate::SnapshotSource;
 use crate::copying::{CopyHandle, CopyRequest};
@@ -21,11 +21,21 @@ pub struct RemoteClusterConfig {
     pub intended_file: Option<PathBuf>,
 }
 
+/// A temporary cluster for a lesson or a demo.
+pub struct PracticeCluster {
+    /// Dropping it stops the cluster and discards its data.
+    pub source: Box<dyn SnapshotSource>,
+    /// The directory by which `klar ctl` reaches it.
+    pub dir: PathBuf,
+}
+
 /// The functions that connect to other clusters. The program passes them to the window when it opens it.
 #[derive(Debug, Clone, Copy)]
 pub struct RemoteBackend {
     /// Opens a cluster and returns at once. Its snapshots report the state of the connection.
     pub open: fn(RemoteClusterConfig) -> io::Result<Box<dyn SnapshotSource>>,
+    /// Starts three brokers on free ports of this machine, and returns when clients can connect.
+    pub start_practice: fn(Durability) -> Result<PracticeCluster, String>,
     /// Begins to plan a copy. The callback runs on another thread whenever the copy's state changes.
     pub plan_copy: fn(CopyRequest, Box<dyn Fn() + Send>) -> CopyHandle,
     /// Lists the interrupted copies whose journals are in this data directory.

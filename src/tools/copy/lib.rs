@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klar_cluster::clients::{filter_failure, with_write_report};
-use klar_cluster::sources::RemoteSource;
+use klar_cluster::sources::{RemoteSource, start_practice};
 use klar_decode::{RecordFilter, SearchScope};
 use klar_model::{CopyReport, CopyState, Failure, WriteCounts};
 pub use klar_source::copying::{CopyEndpoint, CopyHandle, CopyRequest};
@@ -45,6 +45,7 @@ use self::session::CopySession;
 /// Lets a window open remote clusters and copy between clusters. This is the lowest crate that can do both.
 pub const REMOTE_BACKEND: RemoteBackend = RemoteBackend {
     open: |remote| Ok(Box::new(RemoteSource::open(remote)?)),
+    start_practice,
     plan_copy,
     unfinished_copies,
 };

@@ -44,7 +44,6 @@ use klar_query::internal_topics::SchemasTopicMarker;
 use klar_query::source_profile::SourceProfile;
 use klar_query::{format, scenes};
 use klar_source::SnapshotSource;
-use klar_source::attached::AttachStatus;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_widgets::input::click_guard;
 
@@ -54,7 +53,6 @@ use self::context::main_view::MainView;
 use self::context::state::notices::{NoticePolicy, NoticeQueue};
 use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
 use self::context::{LatestState, ViewContext};
-use self::desktop::child_instance::ChildInstances;
 pub use self::desktop::open_error::WindowOpenError;
 pub use self::desktop::run::{WindowOptions, run, run_projects, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
@@ -92,7 +90,6 @@ pub struct App {
     settings: SettingsFile,
     edit_files: shell::unsent_edits::EditFiles,
     location_keeper: LocationKeeper,
-    other_instances: ChildInstances,
     sent_focus: SnapshotFocus,
     sent_visible_rows: VisibleRows,
     clock: WindowClock,
@@ -138,7 +135,6 @@ impl App {
             settings,
             edit_files: shell::unsent_edits::EditFiles::default(),
             location_keeper: LocationKeeper::default(),
-            other_instances: ChildInstances::default(),
             sent_focus: SnapshotFocus::default(),
             sent_visible_rows: VisibleRows::default(),
             clock: WindowClock::Running {
@@ -260,22 +256,12 @@ impl App {
             return;
         }
         self.choose_motion(ui.ctx());
-        self.update_attachment();
+        self.state.attachment = self.source.attachment();
         match &self.state.attachment {
             Some(status) if status.received_at.is_none() => {
                 shell::attachment::draw_alone(ui, status);
             }
             _ => self.draw_cluster(ui),
-        }
-    }
-
-    fn update_attachment(&mut self) {
-        let before = std::mem::replace(&mut self.state.attachment, self.source.attachment());
-        let is_shared = |status: &AttachStatus| status.has_other_windows;
-        if self.state.attachment.iter().any(is_shared) && !before.iter().any(is_shared) {
-            // What looks like a lesson's leftovers may belong to a lesson that another window is running.
-            let cluster_id = &self.source.latest().cluster_id;
-            self.state.preferences.take_leftovers(cluster_id);
         }
     }
 
@@ -429,7 +415,7 @@ impl App {
         let has_question = self.state.features.get::<WhatIfState>().is_active();
         if self.state.playback.is_none() && !has_question {
             // A lesson is suspended while the user looks at the past, and begins only once a question is put back.
-            self.advance_lesson(ctx, wall, snapshot);
+            self.advance_lesson(ctx, snapshot);
         }
         self.notices.observe(wall, snapshot);
         shell::routing::observe(&mut self.state, wall, snapshot);
@@ -462,12 +448,7 @@ impl App {
     }
 
     /// Advances the running lesson with the snapshot. Its commands raise no notices.
-    fn advance_lesson(
-        &mut self,
-        ctx: &egui::Context,
-        wall: WallTime,
-        snapshot: &Arc<ClusterSnapshot>,
-    ) {
+    fn advance_lesson(&mut self, ctx: &egui::Context, snapshot: &Arc<ClusterSnapshot>) {
         // Lessons send commands without asking, so they never run on a remote cluster.
         if !SourceProfile::of(snapshot).controls_brokers {
             return;
@@ -481,34 +462,15 @@ impl App {
             && click_guard::is_guarding(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
-        advance_lesson(&mut self.state, wall, snapshot, is_guarded, &mut send);
-        shell::lesson_return::observe(&mut self.state, snapshot);
+        advance_lesson(&mut self.state, snapshot, is_guarded, &mut send);
         let active = self.state.features.get::<LessonController>().active();
         let names = active.map(|active| &active.run.lesson().names);
         self.notices.mute(names);
-        if let Some(lesson) = self
-            .state
-            .features
-            .get_mut::<LessonController>()
-            .take_elsewhere()
-        {
-            let path = lesson.path.as_deref().map(std::path::Path::as_os_str);
-            self.other_instances
-                .open(ctx, path.unwrap_or(lesson.title.as_ref()));
-        }
-        while let Some(failure) = self.other_instances.next_failure() {
-            self.notices.show_failure(wall, &failure);
-        }
     }
 
     /// Shows the Start view on an empty cluster, unless the user has already switched to another view.
     fn choose_initial_view(&mut self, snapshot: &ClusterSnapshot) {
-        // A lesson's leftovers are still being removed.
-        let has_traces = self.state.preferences.has_leftovers(&snapshot.cluster_id);
-        if snapshot.controller.is_none()
-            || has_traces
-            || !SourceProfile::of(snapshot).controls_brokers
-        {
+        if snapshot.controller.is_none() || !SourceProfile::of(snapshot).controls_brokers {
             return;
         }
         let opened_with = self.initial_view.take();

@@ -8,39 +8,27 @@ use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, InjectionSnapshot, RequestSelector,
     broker_subject,
 };
-use klar_query::single_replicas::quorum_caveat;
 use klar_query::{faults, format, injections, time_control};
 
 /// The number of running brokers that lessons need.
 const REQUIRED_BROKERS: usize = 3;
-pub const SEPARATE_CLUSTER: &str = "Use a separate cluster";
 
 /// Why a lesson cannot start or continue by itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LessonStall {
     pub title: String,
     pub explanation: String,
-    /// `None` if it passes by itself.
+    /// `None` if it passes by itself, or if no command helps.
     pub remedy: Option<StallRemedy>,
     /// The lesson may work nevertheless, so the learner can go on.
     pub is_warning: bool,
 }
 
+/// The label of a button, and the commands that it sends.
 #[derive(Debug, Clone, PartialEq)]
-pub enum StallRemedy {
-    /// The label of a button, and the commands that it sends.
-    Commands(String, Vec<Command>),
-    /// No command helps on this cluster.
-    SeparateCluster,
-}
-
-impl StallRemedy {
-    pub fn label(&self) -> &str {
-        match self {
-            StallRemedy::Commands(label, _) => label,
-            StallRemedy::SeparateCluster => SEPARATE_CLUSTER,
-        }
-    }
+pub struct StallRemedy {
+    pub label: String,
+    pub commands: Vec<Command>,
 }
 
 impl LessonStall {
@@ -59,13 +47,10 @@ impl LessonStall {
         commands: impl IntoIterator<Item = Command>,
     ) -> LessonStall {
         let commands = Vec::from_iter(commands);
-        self.remedy =
-            (!commands.is_empty()).then(|| StallRemedy::Commands(label.to_owned(), commands));
-        self
-    }
-
-    fn needs_separate_cluster(mut self) -> LessonStall {
-        self.remedy = Some(StallRemedy::SeparateCluster);
+        self.remedy = (!commands.is_empty()).then(|| StallRemedy {
+            label: label.to_owned(),
+            commands,
+        });
         self
     }
 
@@ -269,7 +254,7 @@ impl<'a> StallSearch<'a> {
             let problem = broker.disk_problem.as_ref()?;
             let title = format!("Broker {} cannot store records", broker.id);
             let sentence = format::capitalized(problem.trim_end_matches('.'));
-            Some(LessonStall::new(title, format!("{sentence}.")).needs_separate_cluster())
+            Some(LessonStall::new(title, format!("{sentence}.")))
         })
     }
 
@@ -280,25 +265,12 @@ impl<'a> StallSearch<'a> {
             return None;
         }
 
-        // A broker that is added later does not become a controller.
-        let kills = self.lesson?.kills_brokers;
-        if count >= REQUIRED_BROKERS {
-            let caveat = quorum_caveat(self.snapshot).filter(|_| kills)?;
-            return Some(
-                LessonStall::new("The experiment kills a broker", caveat).needs_separate_cluster(),
-            );
+        if self.lesson.is_none() || count >= REQUIRED_BROKERS {
+            return None;
         }
 
-        let lasts = if kills {
-            ""
-        } else {
-            " A broker that you add stays after the experiment."
-        };
-        let explanation = format!("This cluster has only {count}.{lasts}");
+        let explanation = format!("This cluster has only {count}.");
         let stall = LessonStall::new("The experiment needs three brokers", explanation);
-        if kills {
-            return Some(stall.needs_separate_cluster());
-        }
         Some(
             stall
                 .with_remedy("Add a broker", [Command::AddBroker])
@@ -413,7 +385,7 @@ fn unavailable(brokers: &[&BrokerSnapshot], snapshot: &ClusterSnapshot) -> Lesso
 }
 
 /// Whether fewer brokers are available than lessons need.
-pub fn lacks_brokers(snapshot: &ClusterSnapshot) -> bool {
+fn lacks_brokers(snapshot: &ClusterSnapshot) -> bool {
     let brokers = snapshot.brokers.iter();
     brokers.filter(|broker| is_available(broker)).count() < REQUIRED_BROKERS
 }
@@ -449,7 +421,10 @@ mod tests {
         let lessons = klar_lessons::all();
         let lesson = lessons.iter().find(|one| one.number == Some(number));
         LessonStall::before_start(lesson.unwrap(), &snapshot).map_or_else(String::new, |stall| {
-            let remedy = stall.remedy.as_ref().map_or("", StallRemedy::label);
+            let remedy = stall
+                .remedy
+                .as_ref()
+                .map_or("", |remedy| remedy.label.as_str());
             format!("{}: {remedy}", stall.title)
         })
     }
@@ -489,7 +464,7 @@ mod tests {
             (
                 records,
                 |now| now.brokers[1].disk_problem = Some("the disk is full".into()),
-                "Broker 2 cannot store records: Use a separate cluster",
+                "Broker 2 cannot store records: ",
             ),
             (
                 records,
@@ -499,7 +474,7 @@ mod tests {
             (
                 failover,
                 |now| now.brokers.truncate(2),
-                "The experiment needs three brokers: Use a separate cluster",
+                "The experiment needs three brokers: Add a broker",
             ),
             (
                 records,

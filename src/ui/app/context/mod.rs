@@ -223,7 +223,8 @@ impl ViewContext<'_> {
 
     /// The prefix of a `klar ctl` command for this window's local cluster.
     pub fn ctl_command(&self) -> String {
-        match &self.state.data_dir {
+        let practice_dir = self.state.clusters.practice_dir.as_ref();
+        match practice_dir.or(self.state.data_dir.as_ref()) {
             Some(dir) => format!("klar ctl --data-dir {}", shell_word(&dir.to_string_lossy())),
             None => "klar ctl".to_owned(),
         }

@@ -266,13 +266,13 @@ fn create_window(
         app.notices_mut().warn_until_closed(notice);
     }
     app.resume_registry();
-    if let Some(lesson) = &options.lesson {
-        app.begin_lesson(lesson);
-    }
 
     let mut window = MainWindow::new(app, saved, DesktopKeyring::DESKTOP, backend);
     window.set_own_title(options.title);
     window.wake(ctx, repaint_delay);
+    if let Some(lesson) = &options.lesson {
+        window.shown_mut().begin_lesson(lesson);
+    }
     if let Some((cluster, access)) = options.connect {
         window.open_initial(ctx, cluster, access);
     }
@@ -442,7 +442,7 @@ impl EframeApp<'_> {
         let may_reopen = self.recovery.on_panic(ctx.input(|input| input.time));
         let reopened = match std::mem::replace(&mut self.content, WindowContent::Failed) {
             WindowContent::Project(mut failed) => {
-                // This saves unsent edits and rolls a lesson back, as far as the window's state still allows.
+                // This saves unsent edits and puts a question back, as far as the window's state still allows.
                 let _ = catch_panic(|| failed.close_for_successor());
                 let reopen = || self.reopen(ctx, failed.into_source(), &message);
                 may_reopen.then(|| catch_panic(reopen))

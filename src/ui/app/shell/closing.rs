@@ -1,21 +1,15 @@
-//! Undoes what a lesson or a question has changed in the cluster, when the window closes.
+//! Undoes what a question has changed in the cluster, when the window closes.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klar_base::wall_clock::WallTime;
-use klar_model::{ClusterSnapshot, Command};
+use klar_model::Command;
 use klar_query::source_profile::SourceProfile;
 
 use crate::App;
 use crate::components::what_if::state::WhatIfState;
-use crate::context::state::UiState;
 use crate::context::state::projects::Project;
-use crate::features::lessons::state::{LessonController, LessonInput, advance_lesson};
 
-/// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same for a question, which may have to remove three brokers and restart the others.
+/// How long a closing window waits for a question, which may have to remove three brokers and restart the others.
 const PUT_BACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the cluster is polled during that wait.
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -41,7 +35,7 @@ impl App {
         self.source.attachment().is_none() || self.state.clusters.project.is_some()
     }
 
-    /// Rolls back a lesson's changes and writes unsaved preferences. Call when the window closes.
+    /// Puts a running question back and writes unsaved preferences. Call when the window closes.
     pub fn close(&mut self) {
         self.close_window(false);
     }
@@ -54,13 +48,9 @@ impl App {
             // There is nothing to roll back in a recording or a remote cluster.
         } else if keeps_running || snapshot.data_dir.is_some() || self.state.attachment.is_some() {
             self.put_question_back();
-            self.roll_back_lesson(&snapshot.cluster_id);
             if keeps_running {
                 self.write_handover(&snapshot);
             }
-        } else {
-            // An in-memory cluster disappears together with everything a lesson created.
-            self.state.preferences.take_leftovers(&snapshot.cluster_id);
         }
         self.settings.update(&self.state.preferences);
         self.settings.flush();
@@ -69,43 +59,18 @@ impl App {
     /// Puts the running question back, so that its brokers and replicas do not outlast the window.
     fn put_question_back(&mut self) {
         self.state.features.get_mut::<WhatIfState>().put_back();
-        let is_back = |state: &UiState| !state.features.get::<WhatIfState>().is_busy();
-        self.advance_until(is_back, PUT_BACK_TIMEOUT, |app, wall, snapshot| {
-            if snapshot.pace.paused {
-                app.source.send(Command::ResumeTime);
-            }
-            app.advance_question(wall, snapshot);
-        });
-    }
 
-    /// Leaves the running lesson and waits up to [`CLOSE_TIMEOUT`] for its changes to be rolled back.
-    fn roll_back_lesson(&mut self, cluster_id: &str) {
-        self.state
-            .features
-            .get_mut::<LessonController>()
-            .handle_input(LessonInput::Leave);
-        let is_left = |state: &UiState| {
-            state.features.get::<LessonController>().active().is_none()
-                && !state.preferences.has_leftovers(cluster_id)
-        };
-        self.advance_until(is_left, CLOSE_TIMEOUT, |app, wall, snapshot| {
-            let mut send = |command| app.source.send(command);
-            advance_lesson(&mut app.state, wall, snapshot, false, &mut send);
-        });
-    }
-
-    /// Stands in for the frames that a closing window does not draw.
-    fn advance_until(
-        &mut self,
-        is_done: impl Fn(&UiState) -> bool,
-        timeout: Duration,
-        advance: fn(&mut Self, WallTime, &Arc<ClusterSnapshot>),
-    ) {
+        // This stands in for the frames that a closing window does not draw.
         let begun = Instant::now();
-        while !is_done(&self.state) && begun.elapsed() < timeout {
+        while self.state.features.get::<WhatIfState>().is_busy()
+            && begun.elapsed() < PUT_BACK_TIMEOUT
+        {
             let snapshot = self.source.latest();
+            if snapshot.pace.paused {
+                self.source.send(Command::ResumeTime);
+            }
             let wall = self.wall_time(snapshot.time);
-            advance(self, wall, &snapshot);
+            self.advance_question(wall, &snapshot);
             std::thread::sleep(CLOSE_POLL_INTERVAL);
         }
     }

@@ -13,7 +13,6 @@ mod handover;
 pub mod history;
 pub mod image_export;
 mod inspector;
-pub mod lesson_return;
 pub mod location_changes;
 mod nav;
 mod notices;

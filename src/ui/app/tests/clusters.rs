@@ -3,6 +3,7 @@
 #[path = "../../../../tests/access/mock.rs"]
 #[allow(dead_code)]
 mod mock;
+mod practice;
 mod projects;
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/access/keys");

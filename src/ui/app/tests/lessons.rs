@@ -2,37 +2,29 @@
 //! `stage` takes them on a real cluster.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use egui::accesskit::Role;
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::context::state::saved_lessons::LessonLeftovers;
-use klar_app::context::state::{SelectedItem, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::active_lesson::ActiveLesson;
 use klar_app::features::lessons::state::{LessonController, begin_lesson};
 use klar_base::ids::{BrokerId, Offset};
-use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
 use klar_model::*;
 use klar_source::SnapshotSource as _;
 
-use crate::cluster::{healthy, orders};
+use crate::cluster::healthy;
 use crate::course::{check_view, click};
-use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::groups::group;
 use crate::harness::{
-    SIZES, Window, a_second_later, open, save_screenshot, state, step_until_text, themes_and_sizes,
-    type_over,
+    SIZES, Window, a_second_later, open, save_screenshot, state, themes_and_sizes, type_over,
 };
 use crate::legibility::problems;
 
-/// The names of two lessons: a harmless one, and one that kills a broker.
 const KEYS: &str = "Partitions: where does a record go?";
-const KILLS: &str = "Failover: who takes over?";
 
 /// How far a fake cluster follows the lesson [`KEYS`].
 #[derive(Clone, Copy, PartialEq)]
@@ -40,8 +32,6 @@ enum FakeClusterStage {
     /// Commands succeed, but create nothing.
     Nothing,
     Created,
-    /// Like `Created`, with an empty group.
-    Joined,
     Written,
     /// Somebody has killed broker 2.
     Killed,
@@ -93,9 +83,6 @@ impl ScriptedCluster {
             );
             if now == FakeClusterStage::Nothing {
                 snapshot.topics.clear();
-            }
-            if now == FakeClusterStage::Joined {
-                snapshot.groups = vec![std::sync::Arc::new(group("alerts", Vec::new()))];
             }
             if now == FakeClusterStage::Killed {
                 snapshot.brokers[1].state = BrokerState::Killed;
@@ -448,106 +435,9 @@ fn a_lesson_is_found_and_taken_with_the_keyboard() {
     assert_ne!(shown(&mut window), Some(LessonPhase::Answered));
 }
 
-#[test]
-fn a_lesson_warns_about_clients_it_would_disturb() {
-    let fixture = healthy(orders(), 3, 3);
-    let start = |state: &mut UiState| state.go_to(ViewKey::Start);
-    for size in SIZES {
-        let mut window = open(&fixture, size, true, start);
-        click_lesson(&mut window, KILLS);
-        window.get_by_label_contains("would also affect kcat, python app and 2 topics.");
-        save_screenshot(&mut window, "lesson-disturbs", true, size);
-        assert_eq!(problems(&window), Vec::<String>::new(), "{size:?}");
-    }
-    assert_eq!(fixture.commands(), []);
-    let mut window = open(&fixture, SIZES[0], true, start);
-    click_lesson(&mut window, KILLS);
-    window.get_by_label("Start here anyway").click();
-    a_second_later(&mut window);
-    let sent = fixture.commands();
-    assert!(matches!(sent[..], [Command::ApplyStart { .. }]), "{sent:?}");
-}
-
-#[test]
-fn a_lesson_leaves_user_data_alone() {
-    let fixture = healthy(vec![fake_topic("cars", 1, 7, 0.0)], 3, 3);
-    let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.go_to(ViewKey::Start)
-    });
-    click_lesson(&mut window, KEYS);
-    window.get_by_label_contains("cars already exists");
-    assert!(window.query_by_label("Start here anyway").is_none());
-    // The test binary is not klar, so the child exits at once, which is reported.
-    window.get_by_label("Use a separate cluster").click();
-    step_until_text(&mut window, "The other klar exited");
-    a_second_later(&mut window);
-    assert_eq!(fixture.commands(), []);
-    assert_eq!(
-        state(&mut window)
-            .features
-            .get::<LessonController>()
-            .visible(),
-        None
-    );
-}
-
-#[test]
-fn what_a_lesson_left_is_removed_at_the_next_start() {
-    let scripted = ScriptedCluster::new();
-    scripted.stage.set(FakeClusterStage::Joined);
-    let snapshot = scripted.fixture.latest();
-    let topics = snapshot.topics.iter();
-    let topics = topics.map(|topic| (topic.name.clone(), topic.id.to_string()));
-    let traces = LessonLeftovers {
-        cluster_id: snapshot.cluster_id.clone(),
-        topics: topics.collect(),
-        groups: BTreeSet::from(["alerts".to_owned()]),
-        ..LessonLeftovers::default()
-    };
-    let mut window = open(&scripted.fixture, SIZES[0], true, |state| {
-        state.preferences.traces = vec![traces];
-    });
-    a_second_later(&mut window);
-    let expected = [
-        Command::DeleteGroup {
-            group: "alerts".into(),
-        },
-        Command::DeleteTopic {
-            name: "cars".into(),
-            now: true,
-        },
-    ];
-    assert_eq!(scripted.fixture.commands(), expected);
-    assert!(state(&mut window).preferences.traces.is_empty());
-}
-
 pub fn first_answer(active: &ActiveLesson) -> String {
     active
         .run
         .text(&active.run.step().guesses[0])
         .replace('`', "")
-}
-
-#[test]
-fn closing_the_window_cleans_up_its_lesson() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut stage = LiveWindow::on(ClusterConfig {
-        data_dir: Some(dir.path().to_owned()),
-        settings: klar_testing::steady_settings(),
-        ..ClusterConfig::temporary()
-    });
-    state(&mut stage.window).go_to(ViewKey::Start);
-    stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
-    stage.click("Start");
-    stage.wait_until("its topic", |snapshot| snapshot.topic("cars").is_some());
-
-    // Closing waits only a few seconds, which a busy machine may exceed. No frame is drawn, so nothing else cleans up.
-    klar_testing::wait_until("no leftovers", || {
-        stage.window.state_mut().close();
-        state(&mut stage.window).preferences.traces.is_empty()
-    });
-    klar_testing::wait_until("the topic is gone", || {
-        stage.source.latest().topic("cars").is_none()
-    });
-    stage.close();
 }

@@ -55,7 +55,6 @@ mod key_placement;
 mod keyboards;
 mod keys;
 mod legibility;
-mod lesson_leftovers;
 mod lessons;
 mod log_marks;
 mod log_states;

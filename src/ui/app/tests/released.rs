@@ -23,7 +23,9 @@ fn read_whole(release: &str) -> UiPreferences {
     let stored: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     let preferences = SettingsFile::open(Some(path)).remembered();
     let read = serde_json::to_value(&preferences).unwrap();
-    for (name, value) in stored.as_object().unwrap() {
+    // `traces` listed what a lesson had left in a cluster, which now stays there as ordinary topics.
+    let values = stored.as_object().unwrap().iter();
+    for (name, value) in values.filter(|(name, _)| *name != "traces") {
         assert_eq!(&read[name], value, "{name}");
     }
     preferences
@@ -44,7 +46,6 @@ fn progress_that_cfde7d26_saved_is_kept() {
     let numbers: Vec<_> = completed.map(|lesson| lesson.number).collect();
     assert_eq!(numbers, [Some(17)]);
     assert_eq!(preferences.seen_and_passed(&ALL_LESSONS), (1, 0));
-    assert!(preferences.has_leftovers("fsvWfribAo8gaCwTvDen6w"));
 }
 
 /// The file was saved at the last step of lesson 17, after a wrong answer to its question.

@@ -18,10 +18,7 @@ use klar_app::features::lessons::state::{ALL_LESSONS, LessonController, begin_le
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
-use klar_model::{
-    Command, Durability, InjectionRule, PartitionBy, ProduceOne, SecurityCommand, ShareCommand,
-    ShareConsumerPlan,
-};
+use klar_model::{Command, Durability, InjectionRule, PartitionBy, ProduceOne};
 use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
@@ -620,38 +617,6 @@ fn a_share_group_is_drawn_with_its_workers_and_the_order_of_their_work() {
 }
 
 #[test]
-fn the_share_group_of_an_interrupted_lesson_is_removed_with_its_settings() {
-    let mut learner = LessonTaker::at("Share groups");
-    learner.wait_for_phase(LessonPhase::Asking);
-    // As after a crash, the window knows only its saved settings, and the consumers are gone.
-    *learner.state().features.get_mut::<LessonController>() =
-        lessons::state::LessonController::default();
-    for consumer in &learner.live.source.latest().share_consumers {
-        learner.live.send(Command::StopConsumer { id: consumer.id });
-    }
-    learner.live.wait_until("a clean cluster", |now| {
-        now.share_groups.is_empty()
-            && now.topic("emails").is_none()
-            && now.topic("dlq.emails").is_none()
-    });
-    // Settings show only once a group of that name exists again.
-    let plan = ShareConsumerPlan {
-        group: "mailers".to_owned(),
-        topics: vec!["emails".to_owned()],
-        ..ShareConsumerPlan::default()
-    };
-    let start = ShareCommand::StartConsumers { plan, members: 1 };
-    learner.live.send(Command::Share(Box::new(start)));
-    learner.live.wait_until("a group without settings", |now| {
-        let settings = now
-            .share_group("mailers")
-            .and_then(|one| one.settings.as_ref());
-        settings.is_some_and(|settings| settings.overrides.is_empty())
-    });
-    learner.live.close();
-}
-
-#[test]
 fn compacted_records_are_shown_before_and_after() {
     let mut learner = LessonTaker::at("Compaction");
     learner.sees("Partition 0, offset 0: car-4 Berlin");
@@ -716,24 +681,6 @@ fn each_request_is_drawn_with_the_brokers_verdict() {
         learner.check_legibility();
     }
     learner.leave();
-}
-
-#[test]
-fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
-    let mut learner = LessonTaker::at("ACLs");
-    learner.take_step();
-    learner.click("Next");
-    learner.wait_for_phase(LessonPhase::Asking);
-    learner.sees("to Write");
-    // As after a crash, the window knows only its saved settings, and the authorizer is off again.
-    *learner.state().features.get_mut::<LessonController>() =
-        lessons::state::LessonController::default();
-    let off = SecurityCommand::SetAuthorizer { settings: None };
-    learner.live.send(Command::Security(Box::new(off)));
-    learner.live.wait_until("a clean cluster", |now| {
-        now.security.acls.is_empty() && now.topic("menu").is_none()
-    });
-    learner.live.close();
 }
 
 /// A window at the first answer of a lesson.

@@ -333,8 +333,8 @@ fn fault_in_force(
     let names = BTreeSet::from_iter(names.cloned());
     let stall = LessonStall::on_cluster(&names, snapshot)?;
     let (offer, cure) = match stall.remedy {
-        Some(StallRemedy::Commands(label, commands)) => (Some(label), commands),
-        Some(StallRemedy::SeparateCluster) | None => (None, Vec::new()),
+        Some(StallRemedy { label, commands }) => (Some(label), commands),
+        None => (None, Vec::new()),
     };
 
     // Slow motion is a good way to watch an answer.

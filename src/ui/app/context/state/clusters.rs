@@ -1,6 +1,10 @@
 //! The list of clusters that are open in this window, and requests to change it.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+
 use klar_connection::ClusterAccess;
+use klar_lessons::Lesson;
 
 use super::projects::{Project, ProjectRequest};
 
@@ -13,6 +17,18 @@ pub struct WindowClusters {
     pub project: Option<Project>,
     /// Whether *Keep running* minimises the window instead of closing it.
     pub minimizes: bool,
+    /// The whole window sets it for each of its clusters. An `App` that a test draws alone plays lessons on its own source.
+    pub opens_practice: bool,
+    pub practice_request: Option<PracticeRequest>,
+    /// Set for a practice cluster: the directory by which `klar ctl` reaches it.
+    pub practice_dir: Option<PathBuf>,
+}
+
+/// What the window is to show in a practice cluster, after the frame.
+#[derive(Debug, Clone)]
+pub enum PracticeRequest {
+    /// A lesson, and the step at which it resumes.
+    Lesson(Arc<Lesson>, Option<usize>),
 }
 
 impl WindowClusters {

@@ -34,7 +34,7 @@ use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
-pub use self::clusters::{ClusterListRequest, OpenCluster, WindowClusters};
+pub use self::clusters::{ClusterListRequest, OpenCluster, PracticeRequest, WindowClusters};
 pub use self::consume_panel::ConsumePanelContent;
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;

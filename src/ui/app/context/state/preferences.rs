@@ -10,7 +10,7 @@ use klar_widgets::theme::size;
 use serde::{Deserialize, Serialize};
 
 use super::location::StoredLocation;
-use super::saved_lessons::{LessonLeftovers, SavedAnswer};
+use super::saved_lessons::SavedAnswer;
 use crate::context::record_search::RecordSearchOptions;
 
 /// Identifies a view.
@@ -74,8 +74,6 @@ pub struct UiPreferences {
     /// The titles of the lessons whose last step was reached.
     pub lessons_seen: BTreeSet<String>,
     pub lesson_answers: Vec<SavedAnswer>,
-    /// What lessons created and have not removed yet, by cluster.
-    pub traces: Vec<LessonLeftovers>,
     #[serde(deserialize_with = "StoredLocation::read_all")]
     pub locations: Vec<StoredLocation>,
     /// The last opened first.
@@ -115,7 +113,6 @@ impl Default for UiPreferences {
             topics: BTreeMap::new(),
             lessons_seen: BTreeSet::new(),
             lesson_answers: Vec::new(),
-            traces: Vec::new(),
             locations: Vec::new(),
             recent_projects: Vec::new(),
             keeps_running: None,
@@ -137,35 +134,6 @@ impl UiPreferences {
     pub fn toggle_timeline(&mut self) {
         self.timeline_expanded = !(self.timeline_open && self.timeline_expanded);
         self.timeline_open = true;
-    }
-
-    /// Whether lessons left something in this cluster.
-    pub fn has_leftovers(&self, cluster_id: &str) -> bool {
-        let mut all = self.traces.iter();
-        all.any(|leftovers| leftovers.cluster_id == cluster_id)
-    }
-
-    /// Removes and returns the record of what lessons left in this cluster.
-    pub fn take_leftovers(&mut self, cluster_id: &str) -> LessonLeftovers {
-        let mut all = self.traces.iter();
-        match all.position(|leftovers| leftovers.cluster_id == cluster_id) {
-            Some(at) => self.traces.remove(at),
-            None => LessonLeftovers {
-                cluster_id: cluster_id.to_owned(),
-                ..LessonLeftovers::default()
-            },
-        }
-    }
-
-    /// Stores a non-empty record of leftovers, evicting another cluster's if there are too many.
-    pub fn put_leftovers(&mut self, leftovers: LessonLeftovers) {
-        if leftovers.is_empty() {
-            return;
-        }
-        if self.traces.len() == MAX_CLUSTERS_WITH_LEFTOVERS {
-            self.traces.remove(0);
-        }
-        self.traces.push(leftovers);
     }
 }
 
@@ -234,6 +202,3 @@ pub enum TopicTab {
     Schema,
     Config,
 }
-
-/// The maximum number of clusters whose leftovers are saved.
-pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;

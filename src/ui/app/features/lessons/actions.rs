@@ -6,7 +6,6 @@ use super::incident::{IncidentPage, has_next_hint, show_next_hint};
 use super::review::{shown_review, shows_lesson_or_review};
 use super::state::{LessonController, LessonInput, leave_stage, send_lesson_input, show_lesson};
 use super::{guide, incident_pages};
-use crate::components::stall::StallRemedy;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
@@ -76,11 +75,6 @@ pub const ACTIONS: &[UiAction] = &[
     palette_action!(LessonInput::Resume, "Resume the experiment's skipped task"),
     palette_action!(LessonInput::StartOver, "Start the experiment over"),
     palette_action!(LessonInput::Leave, "Leave the experiment"),
-    palette_action!(LessonInput::StartAnyway, "Start the experiment anyway"),
-    palette_action!(
-        LessonInput::StartElsewhere,
-        "Run the experiment on a separate cluster"
-    ),
     UiAction {
         name: "Unblock the experiment",
         group: GROUP,
@@ -156,21 +150,11 @@ pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
 
 /// Removes what keeps the visible lesson from starting or going on.
 pub(super) fn apply_remedy(view: &mut ViewContext<'_>) {
-    match view
-        .state
-        .features
-        .get::<LessonController>()
-        .remedy()
-        .cloned()
-    {
-        Some(StallRemedy::Commands(_, commands)) => {
-            for command in commands {
-                view.send(command);
-            }
-        }
-        Some(StallRemedy::SeparateCluster) => {
-            send_lesson_input(view.state, LessonInput::StartElsewhere)
-        }
-        None => {}
+    let lessons = view.state.features.get::<LessonController>();
+    let Some(remedy) = lessons.remedy().cloned() else {
+        return;
+    };
+    for command in remedy.commands {
+        view.send(command);
     }
 }

@@ -80,8 +80,6 @@ impl ActiveLesson {
             LessonInput::TryAgain => self.run.failure().is_some() && !self.run.is_hands_on(),
             LessonInput::StartOver => !self.is_leaving(),
             LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
-            LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
-            LessonInput::DeleteAndStart => false,
         }
     }
 
@@ -116,8 +114,6 @@ impl ActiveLesson {
                 self.run_mut().start_over();
             }
             LessonInput::Leave => self.run_mut().leave(),
-            LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
-            LessonInput::DeleteAndStart => return,
         }
         self.shown_phase = self.run.phase();
         self.form = self.run.step().form.clone().unwrap_or_default();

@@ -18,7 +18,7 @@ use super::state::{
     LessonController, LessonInput, PendingLesson, next_in_course, send_lesson_input, show_lesson,
 };
 use super::step;
-use crate::components::stall::{LessonStall, SEPARATE_CLUSTER};
+use crate::components::stall::LessonStall;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 
@@ -37,7 +37,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let marked = presenter.is_on.then_some(presenter.marked_answer);
     let mut input = draw_footer(ui, lessons, is_review_next(view.state));
     input = input.or(draw_progress(ui, lessons));
-    let (mut wants_remedy, mut wants_code) = (false, false);
+    let mut wants_remedy = false;
+    let mut wants_code = false;
     let step = lessons.active().map(ActiveLesson::shown_step_index);
     // An answer that appears below the visible part is scrolled into view.
     let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
@@ -46,11 +47,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.set_max_width(ui.available_width() - space::S);
         let in_body = match (lessons.active(), lessons.pending()) {
             (Some(active), _) => draw_current_step(ui, view, active, marked),
-            (None, Some(next)) => draw_pending(ui, next, lessons, &mut wants_remedy),
+            (None, Some(next)) => {
+                draw_pending(ui, next);
+                None
+            }
             (None, None) => None,
         };
         input = input.or(in_body);
-        wants_remedy |= lessons.stall().is_some_and(|stall| draw_stall(ui, stall));
+        wants_remedy = lessons.stall().is_some_and(|stall| draw_stall(ui, stall));
         wants_code = lessons
             .active()
             .is_some_and(|active| draw_code_link(ui, active));
@@ -293,11 +297,11 @@ fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> bool {
         inline_code_paragraph(ui, &stall.title, &theme::heading(), theme.text);
         inline_code_paragraph(ui, &stall.explanation, &theme::body(), theme.text);
         let remedy = stall.remedy.as_ref();
-        remedy.is_some_and(|remedy| widgets::primary_button(ui, remedy.label()).clicked())
+        remedy.is_some_and(|remedy| widgets::primary_button(ui, &remedy.label).clicked())
     })
 }
 
-/// Explains why the lesson failed, and offers to try again here or elsewhere.
+/// Explains why the lesson failed, and offers to try again.
 fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
     tinted_card(ui, theme.bad, |ui| {
@@ -323,10 +327,7 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> Optio
             return None;
         }
         let retry = widgets::button(ui, "Try again").clicked();
-        // A stall's card has the better remedy.
-        let moves = lessons.stall().is_none() && widgets::button(ui, SEPARATE_CLUSTER).clicked();
-        let input = retry.then_some(LessonInput::TryAgain);
-        input.or(moves.then_some(LessonInput::StartElsewhere))
+        retry.then_some(LessonInput::TryAgain)
     })
 }
 
@@ -345,50 +346,10 @@ fn tinted_card<R>(ui: &mut Ui, color: egui::Color32, content: impl FnOnce(&mut U
     drawn.inner
 }
 
-/// Draws a lesson that has not begun: what it is about, and what blocks it.
-fn draw_pending(
-    ui: &mut Ui,
-    next: &PendingLesson,
-    lessons: &LessonController,
-    wants_remedy: &mut bool,
-) -> Option<LessonInput> {
+/// Draws a lesson that has not begun.
+fn draw_pending(ui: &mut Ui, next: &PendingLesson) {
     let theme = ColorTheme::of(ui);
     ui.add_space(space::S);
     inline_code_paragraph(ui, &next.lesson.title, &theme::headline(), theme.text);
-    let Some(obstacle) = &next.obstacle else {
-        draw_muted(ui, "Starting…");
-        return None;
-    };
-    if next.elsewhere {
-        draw_muted(ui, "It opens in another window.");
-        return None;
-    }
-    tinted_card(ui, theme.warning, |ui| {
-        inline_code_paragraph(ui, &obstacle.message, &theme::body(), theme.text);
-    });
-    let mut input = None;
-    let can_separate = lessons.accepts(LessonInput::StartElsewhere);
-    let separate = if let Some(remedy) = &obstacle.remedy {
-        *wants_remedy = widgets::primary_button(ui, remedy.label()).clicked();
-        widgets::button_if(ui, can_separate, SEPARATE_CLUSTER, DISABLED_HINT)
-    } else {
-        widgets::primary_button_if(ui, can_separate, SEPARATE_CLUSTER)
-    };
-    if separate.clicked() {
-        input = Some(LessonInput::StartElsewhere);
-    }
-    widgets::small_wrapped(
-        ui,
-        "It opens in another window and is deleted when you close that window.",
-    );
-    if !obstacle.deletions.is_empty() && widgets::danger_button(ui, "Delete and start").clicked() {
-        input = Some(LessonInput::DeleteAndStart);
-    }
-    let can_start = lessons.accepts(LessonInput::StartAnyway);
-    if obstacle.can_override
-        && widgets::button_if(ui, can_start, "Start here anyway", DISABLED_HINT).clicked()
-    {
-        input = Some(LessonInput::StartAnyway);
-    }
-    input
+    draw_muted(ui, "Starting…");
 }

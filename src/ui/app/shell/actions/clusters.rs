@@ -28,7 +28,9 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Edit this cluster's connection…",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| shown_remote_cluster(view).is_some(),
+        is_enabled: |view| {
+            shown_remote_cluster(view).is_some() && view.state.clusters.practice_dir.is_none()
+        },
         run: |view| {
             view.state.clusters.request = shown_remote_cluster(view).map(ClusterListRequest::Edit)
         },

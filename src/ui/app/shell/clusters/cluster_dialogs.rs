@@ -167,6 +167,7 @@ impl MainWindow {
                 detail: access.map_or_else(|| summary(cluster), access_summary),
                 is_production: cluster.marked,
                 is_own: self.tab_index(&cluster.name) == Some(OWN_TAB),
+                is_practice: self.practice_tab(&cluster.name).is_some(),
                 is_open: access.is_some(),
                 is_saved: self.saved.find_by_name(&cluster.name).is_some(),
             };

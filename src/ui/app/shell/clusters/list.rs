@@ -19,6 +19,7 @@ pub struct ClusterListRow {
     pub detail: String,
     pub is_production: bool,
     pub is_own: bool,
+    pub is_practice: bool,
     pub is_open: bool,
     pub is_saved: bool,
 }
@@ -77,7 +78,7 @@ fn draw_buttons(ui: &mut Ui, row: &ClusterListRow) -> Option<ClusterListAction> 
             ClusterListAction::Request(ClusterListRequest::Show(name())),
         ),
         (
-            !row.is_own,
+            !row.is_own && !row.is_practice,
             "Edit…",
             ClusterListAction::Request(ClusterListRequest::Edit(name())),
         ),

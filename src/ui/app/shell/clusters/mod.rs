@@ -10,6 +10,7 @@ mod fields;
 mod list;
 mod open_dialog;
 mod passwords;
+mod practice;
 mod project_forms;
 pub mod saved;
 mod tabs;
@@ -72,6 +73,10 @@ struct ClusterTabState {
 }
 
 impl ClusterTabState {
+    fn is_practice(&self) -> bool {
+        self.app.state.clusters.practice_dir.is_some()
+    }
+
     /// The address of the cluster's schema registry, if the user has confirmed exactly that one.
     fn confirmed_registry(&self) -> Option<&str> {
         let url = self.access.registry.as_ref()?.url();
@@ -100,6 +105,7 @@ impl MainWindow {
         backend: RemoteBackend,
     ) -> MainWindow {
         own.state.features.get_mut::<CopyList>().backend = Some(backend);
+        own.state.clusters.opens_practice = true;
         let name = match own.source.latest().data_dir {
             _ if !own.is_own_cluster() => "klar (attached)",
             Some(_) => "klar (local)",
@@ -200,6 +206,7 @@ impl MainWindow {
             self.handle_request(&ctx, request);
             ctx.request_repaint();
         }
+        self.advance_practice(&ctx);
         if let Err(failure) = self.keyring_changes.advance(&ctx, self.keyring) {
             self.show_error(&failure);
             ctx.request_repaint();
@@ -256,7 +263,7 @@ impl MainWindow {
             }
             ClusterListRequest::Close(name) => match self.tab_index(&name) {
                 Some(at)
-                    if self.tabs[at].is_busy()
+                    if (self.tabs[at].is_busy() && !self.tabs[at].is_practice())
                         || self.tabs[self.shown]
                             .app
                             .state
@@ -287,7 +294,7 @@ impl MainWindow {
 
     fn edit(&mut self, ctx: &Context, name: &str, opens_at_once: bool) {
         let cluster = match self.tab_index(name) {
-            Some(OWN_TAB) => None,
+            Some(at) if at == OWN_TAB || self.tabs[at].is_practice() => None,
             Some(at) => Some(&self.tabs[at].cluster),
             None => self.saved.find_by_name(name),
         };
@@ -325,6 +332,7 @@ impl MainWindow {
             intended_file: self.saved.intended_file(&cluster.name),
         });
         let mut app = App::new(source.map_err(open_failure)?, None);
+        app.state.clusters.opens_practice = true;
         app.repaint_on_updates(ctx, self.repaint_delay);
         if !access.ignored().is_empty() {
             app.notices.show(CornerNotice {
@@ -355,9 +363,12 @@ impl MainWindow {
     }
 
     fn close_tab(&mut self, name: &str) {
-        let Some(at) = self.tab_index(name).filter(|at| *at != OWN_TAB) else {
-            return;
-        };
+        if let Some(at) = self.tab_index(name).filter(|at| *at != OWN_TAB) {
+            self.remove_tab(at);
+        }
+    }
+
+    fn remove_tab(&mut self, at: usize) {
         if at == self.shown {
             // Switch to klar's own cluster, never to a neighbouring tab, which might be production.
             let dialog = self.dialog.take();

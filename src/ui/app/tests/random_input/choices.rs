@@ -13,9 +13,7 @@ use klar_app::shell::views;
 use klar_base::ids::murmur2;
 
 use super::InputStep;
-use super::controls::{
-    ControlAddress, OTHER_PROCESS, OfferedControl, OfferedControls, WHOLE_WINDOW,
-};
+use super::controls::{ControlAddress, OfferedControl, OfferedControls, WHOLE_WINDOW};
 use super::session::InputSession;
 use crate::harness::state;
 
@@ -218,7 +216,6 @@ impl StepChooser {
         let actions = sections.flat_map(|section| section.actions);
 
         let names = actions.map(|action| action.name).chain(FAULTS);
-        let names = names.filter(|name| !name.contains(OTHER_PROCESS));
         self.pick_name(names.map(str::to_owned).collect())
     }
 

@@ -15,8 +15,6 @@ const MAX_NAME_CHARS: usize = 48;
 
 /// The button beside every path. Its dialog proposes a file in the user's home.
 const FILE_PICKER: &str = "Choose…";
-/// A part of the name of everything that starts a second klar.
-pub const OTHER_PROCESS: &str = "separate cluster";
 /// Parts of the names of fields that take a path or an address.
 const PLACE_WORDS: [&str; 6] = ["file", "path", "folder", "host", "address", "url"];
 
@@ -48,8 +46,7 @@ impl OfferedControls {
         let nodes = window.root().children_recursive();
         let nodes: Vec<_> = nodes.map(|node| node.accesskit_node()).collect();
         let labels: Vec<String> = nodes.iter().filter_map(|node| node.label()).collect();
-        let has_path = labels.iter().any(|label| label == FILE_PICKER);
-        let is_restricted = has_path || labels.iter().any(|label| label.contains(OTHER_PROCESS));
+        let is_restricted = labels.iter().any(|label| label == FILE_PICKER);
 
         let mut controls = Vec::new();
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -61,10 +58,8 @@ impl OfferedControls {
             let is_field = node.is_text_input();
             let is_choice = node.toggled().is_some() || node.role() == Role::ComboBox;
             let is_container = matches!(node.role(), Role::GenericContainer | Role::Unknown);
-            if label.contains(OTHER_PROCESS)
-                || (has_path && !is_choice)
+            if (is_restricted && (!is_choice || is_container))
                 || (is_field && names_a_place(&label))
-                || (is_restricted && is_container)
             {
                 continue;
             }

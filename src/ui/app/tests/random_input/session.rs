@@ -16,7 +16,7 @@ use klar_testing::{steady_settings, wait_until};
 use tempfile::TempDir;
 
 use super::choices::shortcut_labelled;
-use super::controls::{ControlAddress, OTHER_PROCESS, OfferedControls, WHOLE_WINDOW, may_type};
+use super::controls::{ControlAddress, OfferedControls, WHOLE_WINDOW, may_type};
 use super::{InputStep, WindowFault};
 use crate::failover_story::{TOPIC, orders_gen};
 use crate::harness::{SIZES, Window, a_second_later, state};
@@ -232,7 +232,7 @@ impl InputSession {
             let is_selected =
                 row.is_selected() == Some(true) || row.toggled() == Some(Toggled::True);
             let label = row.label().unwrap_or_default();
-            is_selected && label.starts_with(name) && !label.contains(OTHER_PROCESS)
+            is_selected && label.starts_with(name)
         });
         if is_offered {
             self.press(KeyShortcut::plain(Key::Enter))

@@ -1,0 +1,66 @@
+//! A temporary cluster that lives as long as its source, for lessons and demos.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use klar_model::{ClusterSnapshot, Command, CommandId, Durability, SnapshotFocus};
+use klar_source::remote::PracticeCluster;
+use klar_source::{SnapshotSource, SourceCapabilities};
+
+use super::LiveSource;
+use crate::{Cluster, ClusterConfig};
+
+struct PracticeSource {
+    live: LiveSource,
+    _cluster: Cluster,
+}
+
+/// Starts a practice cluster. It takes none of the user's settings, and listens only on loopback.
+///
+/// # Errors
+/// Its directory cannot be created, or no port can be bound.
+pub fn start_practice(durability: Durability) -> Result<PracticeCluster, String> {
+    let config = ClusterConfig {
+        durability,
+        stay_after_crash: true,
+        ..ClusterConfig::default()
+    };
+    let cluster = Cluster::start(config).map_err(|error| error.to_string())?;
+
+    let dir = cluster.facts.dir.clone();
+    let source = Box::new(PracticeSource {
+        live: LiveSource::new(cluster.link.clone()),
+        _cluster: cluster,
+    });
+    Ok(PracticeCluster { source, dir })
+}
+
+impl SnapshotSource for PracticeSource {
+    fn latest(&self) -> Arc<ClusterSnapshot> {
+        self.live.latest()
+    }
+
+    fn peek_latest(&self) -> Arc<ClusterSnapshot> {
+        self.live.peek_latest()
+    }
+
+    fn request_paced(&self, interval: Duration) -> bool {
+        self.live.request_paced(interval)
+    }
+
+    fn set_focus(&self, focus: SnapshotFocus) {
+        self.live.set_focus(focus);
+    }
+
+    fn send(&self, command: Command) -> Option<CommandId> {
+        self.live.send(command)
+    }
+
+    fn abilities(&self) -> SourceCapabilities {
+        self.live.abilities()
+    }
+
+    fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {
+        self.live.on_news(wake);
+    }
+}

@@ -1,0 +1,69 @@
+//! Lessons and demos run in practice clusters, and send nothing to the user's.
+
+use std::path::{Path, PathBuf};
+
+use klar_app::App;
+use klar_app::context::state::ViewKey;
+use klar_app::features::lessons::state::{
+    LessonController, LessonInput, begin_lesson, find, send_lesson_input,
+};
+use klar_lessons::LessonPhase;
+
+use super::{ABSENT, WindowDriver};
+use crate::cluster::healthy;
+use crate::fixture::{Fixture, fake_topic};
+use crate::harness::{SIZES, screen_text};
+
+/// A window on a cluster in which the user has this topic.
+fn with_topic(name: &str, home: &Path) -> (WindowDriver, Fixture) {
+    let fixture = healthy(vec![fake_topic(name, 1, 20, 0.0)], 3, 3);
+    let mut own = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    own.state_mut().go_to(ViewKey::Start);
+    let user = WindowDriver::showing(own, home, ABSENT, SIZES[0]);
+    (user, fixture)
+}
+
+/// Waits for the first question of a lesson, and returns the directory of its cluster.
+fn begin(user: &mut WindowDriver, name: &str) -> PathBuf {
+    let lesson = find(name).unwrap();
+    begin_lesson(user.state(), &lesson);
+    klar_testing::eventually_ok("the first question", || {
+        user.0.step();
+        let lessons = user.state().features.get::<LessonController>();
+        let phase = lessons.active().map(|active| active.shown_phase);
+        if lessons.is_playing(&lesson) && phase == Some(LessonPhase::Asking) {
+            return Ok(());
+        }
+        Err(screen_text(&user.0))
+    });
+    user.state().clusters.practice_dir.clone().unwrap()
+}
+
+#[test]
+fn leaving_a_lesson_discards_its_cluster_and_keeps_the_users_topic_of_the_same_name() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut user, fixture) = with_topic("cars", home.path());
+
+    let dir = begin(&mut user, "Partitions");
+    user.wait_for_title("Practice: experiment (temporary) – klar");
+    assert!(dir.exists());
+
+    send_lesson_input(user.state(), LessonInput::Leave);
+    user.wait_for_title("klar");
+    assert_eq!(user.state().location.view, ViewKey::Start);
+    assert!(!dir.exists());
+    assert_eq!(fixture.commands(), []);
+}
+
+#[test]
+fn each_lesson_gets_a_new_cluster_and_the_running_one_is_shown_again() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut user, fixture) = with_topic("cars", home.path());
+
+    let first = begin(&mut user, "Partitions");
+    assert_eq!(begin(&mut user, "Partitions"), first);
+
+    let second = begin(&mut user, "Records");
+    assert!(second.exists() && !first.exists());
+    assert_eq!(fixture.commands(), []);
+}
