@@ -198,7 +198,7 @@ pub fn restart_offer(snapshot: &ClusterSnapshot, topic: &str) -> Option<(String,
 }
 
 /// Like [`restart_offer`] for the chosen clients, which then belong to the start file of this name.
-pub(crate) fn restart_clients(
+fn restart_clients(
     snapshot: &ClusterSnapshot,
     name: &str,
     is_chosen: impl Fn(&&KeptClient) -> bool,

@@ -1,14 +1,13 @@
-//! Demo scenes that show typical uses of Kafka. Each populates the cluster and can be removed with everything it
-//! created.
+//! Demo scenes that show typical uses of Kafka. Each fills a practice cluster, except *Try it*, which adds an ordinary topic
+//! to the user's.
 //!
 //! A scene is an ordinary start file (`assets/scenes/`) that is built into the program.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use klar_model::{ClusterSnapshot, Command, StartFrom};
-use klar_start_file::StartFile;
 
-use crate::added_clients::{free_name, new_group_name, new_producer_name, restart_clients};
+use crate::added_clients::{free_name, new_group_name, new_producer_name};
 use crate::replicas::is_inter_broker;
 use crate::{format, internal_topics};
 
@@ -93,79 +92,23 @@ impl DemoScene {
         Command::ApplyStart { from }
     }
 
-    /// The command that loads the scene, or continues it if it is there.
+    /// Like [`Self::apply_command`], with free names for *Try it*.
     pub fn start_command(&self, snapshot: &ClusterSnapshot) -> Command {
-        let topics = self.topics(snapshot);
-        let restart = restart_clients(snapshot, self.name, |client| {
-            topics
-                .iter()
-                .any(|topic| client.topics.contains_key(*topic))
-        });
-        if let Some((_, command)) = restart {
-            return command;
-        }
         if self.name == TRY_IT.name {
-            return try_it_command(snapshot);
-        }
-
-        if self.is_there(snapshot) {
-            self.continue_command(snapshot)
+            try_it_command(snapshot)
         } else {
             self.apply_command()
         }
     }
 
-    /// Starts what is missing of it. Its topics stay as they are, for example with added partitions.
-    fn continue_command(&self, snapshot: &ClusterSnapshot) -> Command {
-        let named = |text| StartFrom::Text {
-            name: self.name.to_owned(),
-            text,
-        };
-
-        // The scene was started from this text, so it is valid.
-        let mut missing = StartFile::read(&named(self.toml.to_owned())).unwrap_or_default();
-        missing
-            .topics
-            .retain(|topic| snapshot.topic(&topic.name).is_none());
-        Command::ApplyStart {
-            from: named(missing.to_toml(&BTreeMap::new())),
-        }
+    /// The name of its practice cluster.
+    pub fn cluster_name(&self) -> String {
+        format!("Practice: {} (temporary)", self.name.to_lowercase())
     }
 
-    /// The command that removes what the scene created, and klar's clients that use only its topics.
-    pub fn remove_command(&self) -> Command {
-        let name = self.name.to_owned();
-        Command::RemoveMade { name }
-    }
-
-    /// Whether the scene was applied and has not been removed since.
+    /// Whether the scene was applied.
     pub fn is_there(&self, snapshot: &ClusterSnapshot) -> bool {
         snapshot.made.iter().any(|made| made.name == self.name)
-    }
-
-    /// Whether its topics are there, but none of its producers has run since klar started.
-    pub fn is_interrupted(&self, snapshot: &ClusterSnapshot) -> bool {
-        let mut all = snapshot.made.iter();
-        all.any(|made| {
-            made.name == self.name && !made.topics.is_empty() && made.producers.is_empty()
-        })
-    }
-
-    /// The names of its topics and groups that belong to somebody else on this cluster.
-    pub fn taken_names<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a str> {
-        let made = snapshot.made.iter().find(|made| made.name == self.name);
-        let uses = |key: &str, name: &str| self.toml.contains(&format!("{key} = \"{name}\""));
-
-        let topics = snapshot.topics.iter().filter(|topic| {
-            let is_own = made.is_some_and(|made| made.topics.iter().any(|(_, id)| *id == topic.id));
-            !is_own && uses("topic", &topic.name)
-        });
-        let groups = snapshot.groups.iter().map(|group| &group.group);
-        let groups = groups.filter(|name| {
-            !made.is_some_and(|made| made.groups.contains(name)) && uses("group", name)
-        });
-        let names = topics.map(|topic| &topic.name).chain(groups);
-        names.map(String::as_str).collect()
     }
 }
 

@@ -129,7 +129,6 @@ fn draw_panels(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewCont
             check_status::draw(ui, view);
             banner::draw(ui, view);
             start::view::draw_reset_offer(ui, view);
-            start::view::draw_continue_offer(ui, view);
             transfers::status_lines::draw(ui, view);
             copying::status_lines::draw(ui, view);
         });

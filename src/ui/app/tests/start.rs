@@ -1,5 +1,4 @@
-//! Tests of the Start view: demo scenes are added and removed with one click each, and start files are opened and
-//! saved.
+//! Tests of the Start view: *Try it*, and opening and saving start files. `clusters::practice` has the demos.
 
 use egui::{Key, Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
@@ -8,7 +7,7 @@ use klar_app::context::state::{DialogKind, ViewKey};
 use klar_cluster::ClusterConfig;
 use klar_model::*;
 use klar_query::added_clients::{add_member_command, add_producer_command, restart_offer};
-use klar_query::scenes::{SCENES, TRY_IT, is_cluster_empty};
+use klar_query::scenes::SCENES;
 use klar_source::SnapshotSource as _;
 use klar_widgets::theme::size as measure;
 
@@ -48,13 +47,6 @@ fn click(window: &mut Window, label: &str) {
     window.run();
     window.get_by_label(label).click();
     window.run();
-}
-
-fn scroll_and_click(live: &mut LiveWindow, label: &str) {
-    live.wait_for_text(label);
-    live.window.get_by_label(label).scroll_to_me();
-    a_second_later(&mut live.window);
-    live.click(label);
 }
 
 fn view(window: &mut Window) -> ViewKey {
@@ -106,35 +98,10 @@ fn a_window_opens_with_start_only_while_the_cluster_is_empty() {
 }
 
 #[test]
-fn one_click_fills_the_cluster_and_one_removes_it() {
-    let fixture = empty();
-    let mut window = start(&fixture, SIZES[1]);
-    window.get_by_label("Three brokers are running. There are no topics yet.");
-    click(&mut window, "Load: Connected cars");
-    assert_eq!(fixture.commands(), [SCENES[0].apply_command()]);
-    window.get_by_label("Loading…");
-    fixture.edit(|snapshot| {
-        snapshot.outcomes = first_outcome(Ok(CommandSuccess::default()));
-        snapshot.made = vec![cars()];
-    });
-    a_second_later(&mut window);
-    assert_eq!(view(&mut window), ViewKey::Cluster);
-    assert!(!shows(&window, "Loaded"), "a notice covers the diagram");
-    window.key_press(Key::Num0);
-    window.run();
-    click(&mut window, "Remove: Connected cars");
-    assert_eq!(
-        fixture.commands(),
-        [SCENES[0].apply_command(), SCENES[0].remove_command()]
-    );
-    window.get_by_label("Removing…");
-}
-
-#[test]
-fn a_scene_that_failed_says_why_and_can_be_tried_again() {
+fn a_try_it_that_failed_says_why_and_can_be_tried_again() {
     let fixture = empty();
     let mut window = start(&fixture, SIZES[0]);
-    click(&mut window, "Load: Web shop");
+    click(&mut window, "Try it");
     fixture.edit(|snapshot| {
         snapshot.outcomes = first_outcome(Err(Failure::new(
             "TIME_STANDS_STILL",
@@ -145,7 +112,7 @@ fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Start);
     window.get_by_label("TIME_STANDS_STILL");
-    click(&mut window, "Load: Web shop");
+    click(&mut window, "Try it");
     assert_eq!(fixture.commands().len(), 2);
 }
 
@@ -215,11 +182,11 @@ fn start_file_dialogs_across_themes_and_sizes() {
 }
 
 #[test]
-fn a_scene_fills_a_running_cluster_and_is_removed_again() {
+fn the_cars_and_their_groups_fit_a_small_screen() {
     let mut stage = LiveWindow::open(3);
     let state = stage.window.state_mut().state_mut();
-    state.go_to(ViewKey::Start);
-    scroll_and_click(&mut stage, "Load: Connected cars");
+    state.go_to(ViewKey::Cluster);
+    stage.send(SCENES[0].apply_command());
     stage.wait_until("two producers", |snapshot| {
         snapshot.producers.iter().filter(|p| p.acked > 0).count() == 2
     });
@@ -228,12 +195,6 @@ fn a_scene_fills_a_running_cluster_and_is_removed_again() {
         let names = ["fleet east", "fleet west", "warnings", "storage"];
         names.iter().all(|name| is_fully_visible(window, name))
     });
-    assert_eq!(view(&mut stage.window), ViewKey::Cluster);
-    let state = stage.window.state_mut().state_mut();
-    state.go_to(ViewKey::Start);
-    scroll_and_click(&mut stage, "Remove: Connected cars");
-    stage.wait_until("an empty cluster", is_cluster_empty);
-    stage.wait_for_text("Load: Connected cars");
     stage.close();
 }
 
@@ -275,15 +236,6 @@ fn the_first_screen_says_what_klar_is_and_shows_nothing_empty() {
     assert!(shows(&window, "Time: Paused"));
 }
 
-/// A window on a data directory, once its topics and the cars' groups are loaded.
-fn reopen(config: ClusterConfig) -> LiveWindow {
-    let mut live = LiveWindow::on(config);
-    live.wait_until("the stored state", |now| {
-        now.topic("positions").is_some() && now.groups.len() == 2
-    });
-    live
-}
-
 fn kept_in(dir: &std::path::Path) -> ClusterConfig {
     ClusterConfig {
         data_dir: Some(dir.to_owned()),
@@ -291,75 +243,6 @@ fn kept_in(dir: &std::path::Path) -> ClusterConfig {
         settings: klar_testing::steady_settings(),
         ..ClusterConfig::temporary()
     }
-}
-
-fn load_cars(dir: &std::path::Path) -> (LiveWindow, ClusterConfig) {
-    let config = kept_in(dir);
-    let mut live = LiveWindow::on(config.clone());
-    live.send(SCENES[0].apply_command());
-    live.wait_until("commits of both groups", |now| {
-        let committed = now.groups.iter().filter(|group| !group.offsets.is_empty());
-        SCENES[0].is_there(now) && committed.count() == 2
-    });
-    (live, config)
-}
-
-#[test]
-fn a_demo_continues_after_a_restart_and_can_still_be_removed() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut live, config) = load_cars(dir.path());
-    live.send(klar_model::Command::AddPartitions {
-        name: "positions".into(),
-        total: 6,
-    });
-    live.wait_until("more partitions", |now| {
-        now.topic("positions")
-            .is_some_and(|topic| topic.partitions.len() == 6)
-    });
-    live.close();
-
-    let mut live = reopen(config);
-    assert!(SCENES[0].taken_names(&live.source.latest()).is_empty());
-    live.click("Continue the demo");
-    live.wait_until("two producers", |now| {
-        now.producers
-            .iter()
-            .filter(|producer| producer.acked > 0)
-            .count()
-            == 2
-    });
-    live.wait_until("the outcome", |now| !SCENES[0].is_interrupted(now));
-    assert!(
-        live.source
-            .latest()
-            .outcomes
-            .iter()
-            .all(|outcome| outcome.result.is_ok())
-    );
-    live.send(SCENES[0].remove_command());
-    live.wait_until("an empty cluster", |now| {
-        is_cluster_empty(now) && now.groups.is_empty()
-    });
-    live.close();
-}
-
-#[test]
-fn another_topic_of_the_same_name_is_not_the_demos() {
-    let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (live, config) = load_cars(dir.path());
-    live.close();
-    load_cars(other.path()).0.close();
-    std::fs::copy(
-        other.path().join("demos.json"),
-        dir.path().join("demos.json"),
-    )
-    .unwrap();
-
-    let live = reopen(config);
-    let now = live.source.latest();
-    assert!(!SCENES[0].is_there(&now));
-    assert!(SCENES[0].taken_names(&now).contains(&"positions"));
-    live.close();
 }
 
 pub fn try_it(live: &mut LiveWindow, topic: &str) {
@@ -434,7 +317,7 @@ fn assert_each_key_tells_a_story(plan: &klar_model::ProducerPlan) {
 }
 
 #[test]
-fn added_clients_return_after_a_restart_and_go_with_their_demo() {
+fn added_clients_return_after_a_restart_beside_the_users_topic() {
     let dir = tempfile::tempdir().unwrap();
     let mut live = LiveWindow::on(kept_in(dir.path()));
     live.send(Command::CreateTopic {
@@ -468,17 +351,5 @@ fn added_clients_return_after_a_restart_and_go_with_their_demo() {
     live.wait_until("the same clients", |now| {
         running_clients(now) == names && now.interrupted_clients.is_empty()
     });
-
-    let now = live.source.latest();
-    live.send(add_producer_command(&now, "rentals", 1.0, &[]));
-    live.send(add_member_command(&now, "rentals", "audit"));
-    live.wait_until("two members at work", |now| {
-        now.consumers.iter().filter(|own| own.records > 0).count() == 2
-    });
-    live.send(TRY_IT.remove_command());
-    live.wait_until("no demo", |now| {
-        now.made.is_empty() && now.groups.is_empty()
-    });
-    assert_eq!(running_clients(&live.source.latest()), ["Producer 2"]);
     live.close();
 }

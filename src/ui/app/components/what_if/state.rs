@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_base::word_lists::join_with_and;
 use klar_lessons::{
     SendCommand, StoredQuestion, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
 };
@@ -22,7 +21,9 @@ use crate::components::diagram_subject::{DiagramSubject, show_topic};
 use crate::components::stall::{LessonStall, StallRemedy};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::notices::NoticeQueue;
-use crate::context::state::{UiState, ViewKey};
+use crate::context::state::{PracticeRequest, UiState, ViewKey};
+
+const NO_TOPIC: &str = "This question needs a topic, and there is none.";
 
 /// Why a chosen question has not begun.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,6 +123,14 @@ impl WhatIfState {
             accepted: None,
             loading: None,
         });
+    }
+
+    /// Asks a question in a practice cluster, which loads the demo unless it has a topic.
+    pub fn ask_with_demo(&mut self, question: WhatIfQuestion) {
+        self.ask(question, None);
+        if let Some(chosen) = &mut self.chosen {
+            chosen.accepted = Some(NO_TOPIC.to_owned());
+        }
     }
 
     /// The label of the button that lets the question go on, if it waits for the user.
@@ -273,7 +282,7 @@ impl WhatIfState {
         }
 
         let planned = subject.map(|subject| plan(chosen.question, subject, snapshot));
-        let (plan, obstacle) = planned.unwrap_or_else(|| (None, Some(offer_demo(snapshot))));
+        let (plan, obstacle) = planned.unwrap_or_else(|| (None, Some(offer_demo())));
         chosen.obstacle =
             obstacle.filter(|obstacle| chosen.accepted.as_ref() != Some(&obstacle.sentence));
         if chosen.obstacle.is_some() {
@@ -285,7 +294,7 @@ impl WhatIfState {
             self.last_event = snapshot.event_number;
             self.chosen = None;
         } else {
-            chosen.loading = send(SCENES[0].start_command(snapshot)).map(SentCommand::new);
+            chosen.loading = send(SCENES[0].apply_command()).map(SentCommand::new);
             chosen.accepted = None;
         }
     }
@@ -346,19 +355,8 @@ fn fault_in_force(
     (!is_slow_motion).then_some((WhatIfObstacle { sentence, offer }, cure))
 }
 
-fn offer_demo(snapshot: &ClusterSnapshot) -> WhatIfObstacle {
-    let taken = SCENES[0].taken_names(snapshot);
-    if taken.is_empty() {
-        return WhatIfObstacle::new(
-            "This question needs a topic, and there is none.",
-            Some("Load the connected cars"),
-        );
-    }
-
-    let names = join_with_and(taken);
-    let sentence =
-        format!("There is no topic. The connected cars would use {names}, which you already have.");
-    WhatIfObstacle::new(sentence, Some("Load them anyway"))
+fn offer_demo() -> WhatIfObstacle {
+    WhatIfObstacle::new(NO_TOPIC, Some("Load the connected cars"))
 }
 
 /// The question's plan with what the user has to accept first, or the reason why there is no plan.
@@ -422,6 +420,15 @@ pub fn show_question(state: &mut UiState, question: WhatIfQuestion, topic: Optio
 fn begin_and_show(state: &mut UiState, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
     let in_view = state.features.get::<DiagramSubject>().group.clone();
     let what_if = state.features.get_mut::<WhatIfState>();
+    let is_users_cluster = state.clusters.opens_practice && state.clusters.practice_dir.is_none();
+    let moves = |chosen: &mut ChosenQuestion| {
+        is_users_cluster && chosen.accepted.as_deref() == Some(NO_TOPIC)
+    };
+    if let Some(chosen) = what_if.chosen.take_if(moves) {
+        state.clusters.practice_request = Some(PracticeRequest::Question(chosen.question));
+        return;
+    }
+
     what_if.begin_chosen(in_view.as_deref(), snapshot, send);
     let Some(run) = &what_if.run else {
         return;

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use klar_connection::ClusterAccess;
-use klar_lessons::Lesson;
+use klar_lessons::{Lesson, WhatIfQuestion};
+use klar_query::scenes::DemoScene;
 
 use super::projects::{Project, ProjectRequest};
 
@@ -29,9 +30,16 @@ pub struct WindowClusters {
 pub enum PracticeRequest {
     /// A lesson, and the step at which it resumes.
     Lesson(Arc<Lesson>, Option<usize>),
+    Demo(&'static DemoScene),
+    /// A question that needs the first demo, because the user's cluster has no topic.
+    Question(WhatIfQuestion),
 }
 
 impl WindowClusters {
+    pub fn is_open(&self, name: &str) -> bool {
+        self.open.iter().any(|cluster| cluster.name == name)
+    }
+
     pub fn shown(&self) -> Option<&OpenCluster> {
         self.open.iter().find(|cluster| cluster.shown)
     }

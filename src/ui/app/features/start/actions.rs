@@ -1,48 +1,49 @@
-//! Actions that populate a cluster from a start file or a demo scene, and that remove a scene with everything it
-//! created.
+//! Actions for start files, for *Try it*, and for the demos, each of which has a practice cluster.
 
 use egui::Key;
 use klar_query::scenes::{DemoScene, SCENES, TRY_IT};
 
-use super::state::{self, DemoSceneState};
+use super::state::PendingTryIt;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
+use crate::context::sent_command::SentCommand;
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::DialogKind;
 use crate::context::state::notices::NoticePolicy;
+use crate::context::state::{ClusterListRequest, DialogKind, PracticeRequest};
 
-/// Creates what a demo scene describes.
-pub fn fill(view: &mut ViewContext<'_>, start: &'static DemoScene) {
-    // The diagram shows the success, and a notice would cover it.
-    if let Some(id) = view.send_quietly(start.start_command(view.snapshot)) {
-        view.notices.await_outcome(id, NoticePolicy::FailuresOnly);
-        state::await_scene(view.state, start, id);
-    }
+/// Shows a demo, after starting its practice cluster if necessary.
+pub fn show_demo(view: &mut ViewContext<'_>, scene: &'static DemoScene) {
+    view.state.clusters.practice_request = Some(PracticeRequest::Demo(scene));
+}
+
+/// Discards a demo's practice cluster.
+pub fn remove_demo(view: &mut ViewContext<'_>, scene: &DemoScene) {
+    view.state.clusters.request = Some(ClusterListRequest::Close(scene.cluster_name()));
+}
+
+pub fn is_loaded(view: &ViewContext<'_>, scene: &DemoScene) -> bool {
+    view.state.clusters.is_open(&scene.cluster_name())
 }
 
 /// Opens the topic of *Try it*, after creating it if necessary.
 pub fn try_it(view: &mut ViewContext<'_>) {
-    match TRY_IT.topics(view.snapshot).first() {
-        Some(topic) => view.state.open_overview(topic),
-        None => fill(view, &TRY_IT),
+    if let Some(topic) = TRY_IT.topics(view.snapshot).first() {
+        view.state.open_overview(topic);
+    } else if let Some(id) = view.send_quietly(TRY_IT.start_command(view.snapshot)) {
+        // The diagram shows the success, and a notice would cover it.
+        view.notices.await_outcome(id, NoticePolicy::FailuresOnly);
+        view.state.features.get_mut::<PendingTryIt>().0 = Some(SentCommand::new(id));
     }
 }
 
-/// Removes what a demo scene created.
-pub fn remove(view: &mut ViewContext<'_>, start: &'static DemoScene) {
-    if let Some(id) = view.send(start.remove_command()) {
-        state::await_scene(view.state, start, id);
-    }
-}
-
-/// Whether demo scenes can be loaded into the shown cluster.
+/// Whether the shown cluster offers lessons, demos and start files.
 pub fn supports_scenes(view: &ViewContext<'_>) -> bool {
     view.abilities.change_topics && view.abilities.produce && view.profile().controls_brokers
 }
 
-/// Whether no demo scene is being loaded or removed.
+/// Whether *Try it* is not at work.
 pub fn is_idle(view: &ViewContext<'_>) -> bool {
-    view.state.features.get::<DemoSceneState>().sent.is_none()
+    view.state.features.get::<PendingTryIt>().0.is_none()
 }
 
 /// An action that loads the demo scene with the given index.
@@ -52,28 +53,21 @@ macro_rules! fill {
             name: concat!("Load demo: ", $name),
             group: "Cluster",
             shortcut: None,
-            is_enabled: |view| {
-                let is_there = SCENES[$number].is_there(view.snapshot);
-                let is_interrupted = SCENES[$number].is_interrupted(view.snapshot);
-                supports_scenes(view) && is_idle(view) && (!is_there || is_interrupted)
-            },
-            run: |view| fill(view, &SCENES[$number]),
+            is_enabled: supports_scenes,
+            run: |view| show_demo(view, &SCENES[$number]),
         }
     };
 }
 
-/// An action that removes what a scene made.
+/// An action that discards the demo scene with the given index.
 macro_rules! remove {
     ($number:literal, $name:literal) => {
         UiAction {
             name: concat!("Remove demo: ", $name),
             group: "Cluster",
             shortcut: None,
-            is_enabled: |view| {
-                let is_there = SCENES[$number].is_there(view.snapshot);
-                supports_scenes(view) && is_idle(view) && is_there
-            },
-            run: |view| remove(view, &SCENES[$number]),
+            is_enabled: |view| is_loaded(view, &SCENES[$number]),
+            run: |view| remove_demo(view, &SCENES[$number]),
         }
     };
 }
@@ -91,13 +85,6 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: |view| supports_scenes(view) && is_idle(view),
         run: try_it,
-    },
-    UiAction {
-        name: "Remove demo: try it",
-        group: "Cluster",
-        shortcut: None,
-        is_enabled: |view| supports_scenes(view) && is_idle(view) && TRY_IT.is_there(view.snapshot),
-        run: |view| remove(view, &TRY_IT),
     },
     UiAction {
         name: "Apply a start file…",

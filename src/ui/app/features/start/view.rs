@@ -1,4 +1,4 @@
-//! The Start view: lessons, removable demo scenes that fill the cluster, how clients connect, and start files.
+//! The Start view: lessons, demo scenes, how clients connect, and start files.
 //!
 //! The window opens on this view while the cluster is empty. Cards form a row if there is space, otherwise a column.
 
@@ -15,8 +15,8 @@ use klar_widgets::status_line::with_accessible_name;
 use klar_widgets::theme::{ColorTheme, radius, size, space};
 use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
-use super::actions::{fill, is_idle, remove, supports_scenes, try_it};
-use super::state::{DemoSceneState, DismissedChangeWarning};
+use super::actions::{is_idle, is_loaded, remove_demo, show_demo, supports_scenes, try_it};
+use super::state::DismissedChangeWarning;
 use crate::context::ViewContext;
 use crate::context::main_view::{DrawPart, MainView};
 use crate::context::replay::play_all;
@@ -92,7 +92,7 @@ impl MainView for StartView {
                 ui.add_space(space::S);
                 (self.draw_chapters)(ui, view);
                 ui.add_space(space::S);
-                section_heading(ui, "More demos", "Remove each with one click");
+                section_heading(ui, "More demos", "Each runs in a temporary cluster");
                 draw_card_grid(ui, SCENES.len(), |ui, number| {
                     draw_scene_card(ui, view, number);
                 });
@@ -111,38 +111,6 @@ pub fn is_first_screen(view: &ViewContext<'_>) -> bool {
         && view.present.is_none()
         && supports_scenes(view)
         && is_cluster_empty(view.snapshot)
-}
-
-/// Offers to continue a demo from before klar started. The Start view and Overview have their own buttons.
-pub fn draw_continue_offer(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let is_wanted = !view
-        .state
-        .features
-        .get::<DemoSceneState>()
-        .is_offer_dismissed
-        && view.state.location.view != ViewKey::Start
-        && !view.state.shows_overview()
-        && !view.state.lesson.is_visible;
-    let is_possible = view.present.is_none() && supports_scenes(view) && is_idle(view);
-    let interrupted = SCENES
-        .iter()
-        .find(|scene| scene.is_interrupted(view.snapshot));
-    let Some(scene) = interrupted.filter(|_| is_wanted && is_possible) else {
-        return;
-    };
-
-    ui.horizontal_wrapped(|ui| {
-        ui.label(format!("The demo “{}” has stopped.", scene.name));
-        if widgets::primary_button(ui, "Continue the demo").clicked() {
-            fill(view, scene);
-        }
-        if widgets::button(ui, "Not now").clicked() {
-            view.state
-                .features
-                .get_mut::<DemoSceneState>()
-                .is_offer_dismissed = true;
-        }
-    });
 }
 
 /// Warns that the start file has changed, and offers the reset that applies it.
@@ -277,52 +245,26 @@ fn draw_try_it_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::primary_button_if(ui, can, "Try it").clicked() {
             try_it(view);
         }
-        if TRY_IT.is_there(view.snapshot) && scene_button(ui, can, "Remove", TRY_IT.name) {
-            remove(view, &TRY_IT);
-        }
     });
 }
 
 /// Draws the card of a demo scene, with the button that adds or removes it.
 fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
-    let start = &SCENES[number];
-    let is_there = start.is_there(view.snapshot);
-    let is_interrupted = start.is_interrupted(view.snapshot);
-    let can = is_idle(view);
-    let sent = view.state.features.get::<DemoSceneState>().sent.as_ref();
-    let is_sent = sent.is_some_and(|(sent, _)| sent.name == start.name);
-    draw_card_content(ui, start.name, start.description, |ui| {
-        if is_sent {
-            widgets::muted(
-                ui,
-                if is_interrupted {
-                    "Working…"
-                } else if is_there {
-                    "Removing…"
-                } else {
-                    "Loading…"
-                },
-            );
-        } else if is_there {
-            if is_interrupted {
-                if scene_button(ui, can, "Continue", start.name) {
-                    fill(view, start);
-                }
-            } else if scene_button(ui, true, "Show", start.name) {
-                view.state.go_to(ViewKey::Cluster);
-            }
-            if scene_button(ui, can, "Remove", start.name) {
-                remove(view, start);
-            }
-        } else if scene_button(ui, can, "Load", start.name) {
-            fill(view, start);
+    let scene = &SCENES[number];
+    let is_loaded = is_loaded(view, scene);
+    draw_card_content(ui, scene.name, scene.description, |ui| {
+        if scene_button(ui, if is_loaded { "Show" } else { "Load" }, scene.name) {
+            show_demo(view, scene);
+        }
+        if is_loaded && scene_button(ui, "Remove", scene.name) {
+            remove_demo(view, scene);
         }
     });
 }
 
 /// A button whose accessible name includes what it acts on. Returns true if it was clicked.
-fn scene_button(ui: &mut Ui, can: bool, text: &str, about: &str) -> bool {
-    let button = widgets::button_if(ui, can, text, "Another demo is loading");
+fn scene_button(ui: &mut Ui, text: &str, about: &str) -> bool {
+    let button = widgets::button(ui, text);
     let name = format!("{text}: {about}");
     button.accessible_name(name).clicked()
 }

@@ -6,12 +6,15 @@ use std::sync::Arc;
 
 use egui::Context;
 use klar_connection::Passwords;
-use klar_lessons::Lesson;
+use klar_lessons::{Lesson, WhatIfQuestion};
 use klar_model::{Durability, Failure};
+use klar_query::scenes::{DemoScene, SCENES};
 use klar_widgets::input::click_guard;
 
 use super::{ClusterConnectionConfig, ClusterTabState, MainWindow, OWN_TAB, own_access};
 use crate::App;
+use crate::components::what_if::state::{WhatIfState, show_question};
+use crate::context::state::notices::NoticePolicy;
 use crate::context::state::{PracticeRequest, ViewKey};
 use crate::features::lessons::state::{LessonController, play_lesson};
 
@@ -36,6 +39,8 @@ impl MainWindow {
         };
         let opened = match request {
             PracticeRequest::Lesson(lesson, step) => self.open_lesson(ctx, &lesson, step),
+            PracticeRequest::Demo(scene) => self.open_demo(ctx, scene),
+            PracticeRequest::Question(question) => self.open_question(ctx, question),
         };
         if let Err(failure) = opened {
             self.show_error(&failure);
@@ -61,6 +66,41 @@ impl MainWindow {
         }
 
         play_lesson(&mut self.shown_mut().state, lesson, resumed_step);
+        Ok(())
+    }
+
+    fn open_demo(&mut self, ctx: &Context, scene: &DemoScene) -> Result<(), Failure> {
+        self.show_demo_tab(ctx, scene)?;
+
+        let app = self.shown_mut();
+        app.state.go_to(ViewKey::Cluster);
+        // The diagram shows the success, and a notice would cover it.
+        if !scene.is_there(&app.source.latest())
+            && let Some(id) = app.source.send(scene.apply_command())
+        {
+            app.notices.await_outcome(id, NoticePolicy::FailuresOnly);
+        }
+        Ok(())
+    }
+
+    fn open_question(&mut self, ctx: &Context, question: WhatIfQuestion) -> Result<(), Failure> {
+        self.show_demo_tab(ctx, &SCENES[0])?;
+
+        let state = &mut self.shown_mut().state;
+        state
+            .features
+            .get_mut::<WhatIfState>()
+            .ask_with_demo(question);
+        show_question(state, question, None);
+        Ok(())
+    }
+
+    fn show_demo_tab(&mut self, ctx: &Context, scene: &DemoScene) -> Result<(), Failure> {
+        let name = scene.cluster_name();
+        match self.practice_tab(&name) {
+            Some(at) => self.switch_to(at),
+            None => self.open_practice(ctx, &name, Durability::Os)?,
+        }
         Ok(())
     }
 

@@ -67,3 +67,23 @@ fn each_lesson_gets_a_new_cluster_and_the_running_one_is_shown_again() {
     assert!(second.exists() && !first.exists());
     assert_eq!(fixture.commands(), []);
 }
+
+#[test]
+fn a_demo_leaves_the_users_topic_of_the_same_name_alone_and_goes_with_its_cluster() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut user, fixture) = with_topic("readings", home.path());
+    user.0.run_steps(3);
+
+    user.click("Load: Server metrics");
+    user.wait_for_title("Practice: server metrics (temporary) – klar");
+    user.wait_until(|user| screen_text(&user.0).contains("rack a"));
+    let dir = user.state().clusters.practice_dir.clone().unwrap();
+
+    user.state().go_to(ViewKey::Start);
+    // More than a second passes, so that the next click counts.
+    user.0.run_steps(6);
+    user.click("Remove: Server metrics");
+    user.wait_for_title("klar");
+    assert!(!dir.exists());
+    assert_eq!(fixture.commands(), []);
+}
