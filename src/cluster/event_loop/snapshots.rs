@@ -139,7 +139,6 @@ impl ClusterLoop {
         );
         self.last_groups.complete(&views, &mut merged);
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
-        self.start_files.hide_deleted_demos(&mut merged);
         if !self.shutdown.has_begun() {
             self.start_files.keep_clients(&mut merged);
         }

@@ -22,7 +22,7 @@ use crate::command_result::CommandResult;
 
 /// Beyond this many, the clients that have not run for the longest time are forgotten.
 const MAX_KEPT_CLIENTS: usize = 128;
-/// The most bytes of all their tables. A larger file could not be written, and the demos would be forgotten too.
+/// The most bytes of all their tables. A larger file could not be written.
 const MAX_KEPT_TABLE_BYTES: usize = 256 * 1024;
 
 #[derive(Default)]

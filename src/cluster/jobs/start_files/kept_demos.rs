@@ -1,18 +1,15 @@
-//! The file that records which topics and groups each demo has created, so that they are still its own after a restart.
+//! The file that records klar's own clients and what start files have written, for the next start.
 //!
-//! Without the record they count as the user's, which is safe. So a file that cannot be read or written stops nothing.
+//! A file that cannot be read or written stops nothing, and one that cannot be read is left alone.
 //!
-//! `demos.json` has version 1 and lists `demos`, each with its `name`, its `topics` as ids by name, and its `groups`. It
-//! may list `clients`, each a [`KeptClient`], `members`, each a [`KeptMember`], and `written`, each a [`WrittenTopic`]. A file
-//! that cannot be read is left alone.
+//! `demos.json` has version 1. It may list `clients`, each a [`KeptClient`], `members`, each a [`KeptMember`], and `written`,
+//! each a [`WrittenTopic`]. Its list `demos` is ignored: the topics and groups that it names are the user's.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_base::ids::TopicId;
 use klar_lessons::StoredQuestion;
-use klar_model::{CreatedResources, KeptClient, MAX_APPLIED_START_FILES};
+use klar_model::KeptClient;
 use klar_os::{AtomicFile, read_regular};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +23,9 @@ const MAX_FILE_BYTES: usize = 1024 * 1024;
 #[derive(Serialize, Deserialize)]
 struct DemosFile {
     version: u32,
-    demos: Vec<StoredDemo>,
+    /// Version 1 requires the key.
+    #[serde(skip_deserializing)]
+    demos: Vec<()>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     clients: Vec<KeptClient>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -43,13 +42,6 @@ pub struct KeptMember {
     pub is_share_group: bool,
     /// The klar in which it ran.
     pub process_id: u32,
-}
-
-#[derive(PartialEq, Serialize, Deserialize)]
-struct StoredDemo {
-    name: String,
-    topics: BTreeMap<String, TopicId>,
-    groups: BTreeSet<String>,
 }
 
 pub struct KeptDemos {
@@ -107,33 +99,12 @@ impl KeptDemos {
         &self.contents.written
     }
 
-    pub fn resources(&self) -> impl Iterator<Item = CreatedResources> {
-        let demos = self.contents.demos.iter().take(MAX_APPLIED_START_FILES);
-        demos.map(|demo| CreatedResources {
-            name: demo.name.clone(),
-            topics: Vec::from_iter(demo.topics.clone()),
-            groups: Vec::from_iter(demo.groups.clone()),
-            ..CreatedResources::default()
-        })
-    }
-
-    /// Writes the file if its contents have changed.
-    pub fn save<'a>(
-        &mut self,
-        created: impl Iterator<Item = &'a CreatedResources>,
-        written: &[WrittenTopic],
-    ) -> io::Result<()> {
-        let with_topics = created.filter(|demo| !demo.topics.is_empty());
-        let demos = Vec::from_iter(with_topics.map(|demo| StoredDemo {
-            name: demo.name.clone(),
-            topics: demo.topics.iter().cloned().collect(),
-            groups: demo.groups.iter().cloned().collect(),
-        }));
-        if demos == self.contents.demos && written == self.contents.written && self.is_written {
+    /// Writes the file if what start files have written has changed, or if the last write failed.
+    pub fn save_written(&mut self, written: &[WrittenTopic]) -> io::Result<()> {
+        if written == self.contents.written && self.is_written {
             return Ok(());
         }
 
-        self.contents.demos = demos;
         self.contents.written = written.to_vec();
         self.write()
     }
@@ -178,19 +149,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_version_1_is_read() {
+    fn the_demos_of_version_1_are_forgotten() {
         let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/demos-1");
-        let demo = KeptDemos::load(&sample)
-            .unwrap()
-            .resources()
-            .next()
-            .unwrap();
+        let kept = KeptDemos::load(&sample).unwrap();
 
-        assert_eq!(
-            (&*demo.name, &*demo.topics[0].0),
-            ("Connected cars", "positions")
-        );
-        assert_eq!(demo.groups, ["storage", "warnings"]);
+        let stored = serde_json::to_string(&kept.contents).unwrap();
+        assert_eq!(stored, r#"{"version":1,"demos":[]}"#);
     }
 
     #[test]

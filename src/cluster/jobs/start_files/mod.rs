@@ -80,10 +80,8 @@ struct AppliedStartFile {
     subjects: Vec<String>,
     injections: Vec<u64>,
     security: CreatedSecurity,
-    /// It was applied as text, and not by a lesson. Only such a record outlasts klar.
+    /// It was applied as text, and not by a lesson.
     is_demo: bool,
-    /// The record is from before klar started.
-    is_restored: bool,
 }
 
 /// Queues start-file jobs and tracks what they have created.
@@ -105,14 +103,6 @@ pub struct StartFileRunner {
 impl StartFileRunner {
     pub fn new(requests: mpsc::Sender<ClusterRequest>, kept_dir: Option<&Path>) -> StartFileRunner {
         let kept_demos = kept_dir.and_then(KeptDemos::load_without_question);
-        let restored = kept_demos.iter().flat_map(KeptDemos::resources);
-        let created = VecDeque::from_iter(restored.map(|resources| AppliedStartFile {
-            resources,
-            is_demo: true,
-            is_restored: true,
-            ..AppliedStartFile::default()
-        }));
-
         let mut kept_clients = KeptClientTracker::default();
         if let Some(kept) = &kept_demos {
             kept_clients.set_interrupted(kept.clients().to_vec());
@@ -123,7 +113,7 @@ impl StartFileRunner {
             is_busy: false,
             waiting: VecDeque::new(),
             last_applied: None,
-            created,
+            created: VecDeque::new(),
             written: Vec::from_iter(kept_demos.iter().flat_map(KeptDemos::written).cloned()),
             change_warning: None,
             kept_demos,
@@ -141,19 +131,6 @@ impl StartFileRunner {
             .iter()
             .map(|file| file.resources.clone())
             .collect()
-    }
-
-    /// Leaves out the demos from before klar started that have neither a topic nor a producer any more.
-    pub fn hide_deleted_demos(&self, snapshot: &mut ClusterSnapshot) {
-        for file in self.created.iter().filter(|file| file.is_restored) {
-            let demo = &file.resources;
-            let mut topics = demo.topics.iter();
-            let has_topic =
-                topics.any(|(name, id)| snapshot.topic(name).is_some_and(|topic| topic.id == *id));
-            if !has_topic && demo.producers.is_empty() {
-                snapshot.made.retain(|made| made.name != demo.name);
-            }
-        }
     }
 
     /// Stores the clients that are running, and adds those from before klar started to the snapshot.
@@ -342,7 +319,6 @@ impl StartFileRunner {
                     injections,
                     security,
                     is_demo,
-                    is_restored: false,
                 }),
             }
             if self.created.len() > MAX_APPLIED_START_FILES {
@@ -350,9 +326,8 @@ impl StartFileRunner {
             }
         }
         if let Some(kept) = &mut self.kept_demos {
-            let demos = self.created.iter().filter(|file| file.is_demo);
             // After a failure, the next job tries again.
-            _ = kept.save(demos.map(|file| &file.resources), &self.written);
+            _ = kept.save_written(&self.written);
         }
 
         let result = CommandResult::new(id, finished.result);
@@ -521,15 +496,6 @@ async fn remove(context: &JobContext, file: AppliedStartFile) -> StartFileJobRes
         Ok(snapshot) => snapshot,
         Err(failure) => return StartFileJobResult::failed(failure),
     };
-    if file.is_restored {
-        // A group has no id. One that reads other topics by now is no longer the demo's alone.
-        let is_own = |topic: &str| created.topics.iter().any(|(name, _)| name == topic);
-        created.groups.retain(|name| {
-            snapshot
-                .group(name)
-                .is_some_and(|group| group.offsets.iter().all(|offset| is_own(&offset.topic)))
-        });
-    }
     if file.is_demo {
         include_added_clients(&mut created, &snapshot);
     }
