@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
+use klar_base::word_lists::join_with_and;
 use klar_lessons::{
     SendCommand, StoredQuestion, WhatIfPhase, WhatIfPlan, WhatIfQuestion, WhatIfRun, WhatIfSubject,
 };
