@@ -159,6 +159,8 @@ pub struct StartExtras {
     pub origins: BTreeMap<String, String>,
     /// Whether a start file will set the authorizer once the brokers run.
     pub start_file_has_authorizer: bool,
+    /// Keeps the cluster out of [`discovery::running_clusters`], so that only `--data-dir` reaches it.
+    pub is_unlisted: bool,
 }
 
 impl StartExtras {

@@ -264,6 +264,7 @@ fn start_brokers(
         started,
         requests,
         config.stay_after_crash,
+        extras,
     )
 }
 
@@ -354,6 +355,7 @@ fn launch(
     started: StartedBrokers,
     (requests, queued_requests): (mpsc::Sender<ClusterRequest>, mpsc::Receiver<ClusterRequest>),
     stay_after_crash: bool,
+    extras: &StartExtras,
 ) -> Result<Cluster, StartError> {
     let control = ControlServer::open(&facts.dir)?;
     let first = merge_snapshots(
@@ -391,6 +393,7 @@ fn launch(
         requests,
         queued_requests,
         stay_after_crash,
+        is_listed: !extras.is_unlisted,
         exit: Arc::clone(&exit),
         listening,
     };
@@ -431,6 +434,7 @@ struct ClusterThreadContext {
     requests: mpsc::Sender<ClusterRequest>,
     queued_requests: mpsc::Receiver<ClusterRequest>,
     stay_after_crash: bool,
+    is_listed: bool,
     exit: Arc<AtomicBool>,
     /// Signalled when the control socket accepts connections.
     listening: std::sync::mpsc::Sender<()>,
@@ -464,8 +468,9 @@ impl ClusterThreadContext {
             publisher,
             ..
         } = self;
-        let discovery_entry =
-            DiscoveryEntry::register(&facts.dir, &facts.bootstrap, facts.kept_dir.is_some());
+        let discovery_entry = self.is_listed.then(|| {
+            DiscoveryEntry::register(&facts.dir, &facts.bootstrap, facts.kept_dir.is_some())
+        });
         let (events, queued_events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let mut event_loop = ClusterLoop::new(
             facts,

@@ -8,7 +8,7 @@ use klar_source::remote::PracticeCluster;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use super::LiveSource;
-use crate::{Cluster, ClusterConfig};
+use crate::{Cluster, ClusterConfig, PortChoice, StartExtras};
 
 struct PracticeSource {
     live: LiveSource,
@@ -25,7 +25,14 @@ pub fn start_practice(durability: Durability) -> Result<PracticeCluster, String>
         stay_after_crash: true,
         ..ClusterConfig::default()
     };
-    let cluster = Cluster::start(config).map_err(|error| error.to_string())?;
+    // A `klar ctl` without `--data-dir` means the user's cluster.
+    let extras = StartExtras {
+        is_unlisted: true,
+        ..StartExtras::default()
+    };
+    let cluster = Cluster::start_with(config, PortChoice::Configured, &extras)
+        .map_err(|error| error.to_string())?;
+    cluster.link.finish_startup();
 
     let dir = cluster.facts.dir.clone();
     let source = Box::new(PracticeSource {

@@ -47,6 +47,8 @@ fn leaving_a_lesson_discards_its_cluster_and_keeps_the_users_topic_of_the_same_n
     let dir = begin(&mut user, "Partitions");
     user.wait_for_title("Practice: experiment (temporary) – klar");
     assert!(dir.exists());
+    let listed = klar_cluster::discovery::running_clusters();
+    assert!(listed.iter().all(|cluster| cluster.data_dir != dir));
 
     send_lesson_input(user.state(), LessonInput::Leave);
     user.wait_for_title("klar");
