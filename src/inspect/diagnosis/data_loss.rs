@@ -166,7 +166,10 @@ fn internal_contents(snapshot: &ClusterSnapshot, topic: &str) -> Option<String> 
     Some(match topic {
         SCHEMAS_TOPIC => match &snapshot.registry {
             Some(registry) => {
-                let versions = registry.subjects.iter().map(|one| one.versions.len());
+                let versions = registry
+                    .subjects
+                    .iter()
+                    .map(|subject| subject.versions.len());
                 pluralize(versions.sum::<usize>() as u64, "schema")
             }
             None => "the registry's schemas".to_owned(),
@@ -265,7 +268,7 @@ fn present_value(topic: &TopicSnapshot, name: &str) -> String {
     value.unwrap_or_default()
 }
 
-/// A topic's configuration after the commands. `None` if the snapshot does not tell.
+/// A topic's configuration after the commands. `None` if the snapshot does not show it.
 fn changed_value(
     snapshot: &ClusterSnapshot,
     topic: &TopicSnapshot,

@@ -38,8 +38,8 @@ impl Lesson {
             .any(|action| action.user().is_some() || matches!(action, LessonAction::CreateAcl(_)))
     }
 
-    /// The ACLs that name exactly the stage's topic, whoever created them. A lesson that needs the authorizer does not
-    /// start if there are any, so they are all its own or the learner's.
+    /// The ACLs that name exactly the stage's topic, whoever created them. A practice cluster starts without ACLs,
+    /// so they are all the lesson's or the learner's.
     pub fn existing_acls<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a AclBinding> {
         let topic = &self.stage.topic;
         let mut acls = snapshot

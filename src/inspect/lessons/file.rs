@@ -50,7 +50,6 @@ pub struct Lesson {
     /// The names of its topics and groups, which must not be in use already.
     #[serde(skip)]
     pub names: BTreeSet<String>,
-    /// The names of its producers. Starting one stops a running producer of the same name.
     #[serde(skip)]
     pub producer_names: BTreeSet<String>,
     /// Whether it breaks brokers or links or changes the clock, which affects every user of the cluster.

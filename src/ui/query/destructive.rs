@@ -1,7 +1,7 @@
 //! What a command would destroy on a remote cluster: the name to type, and the state before and after.
 //!
 //! A destructive command that has no preview of its own gets a general one, so a new one cannot slip through. On klar's
-//! own cluster, only a [`DeletionPreview`] needs a confirmation.
+//! own cluster, only a [`DeletionPreview`] and joining an application's group need a confirmation.
 
 pub mod schemas;
 mod security;

@@ -288,7 +288,7 @@ impl ConfigTab {
         if primary_button_if(ui, can_save, "Save").clicked() || enter && can_save {
             let id = send_alter_config(view, owner, config.name, to_send);
             self.sent = id.map(SentCommand::new);
-            // On a remote cluster, a confirmation dialog may have taken over.
+            // A confirmation dialog may have taken over.
             if self.sent.is_none() {
                 self.edited = None;
             }

@@ -1,5 +1,6 @@
 //! The only path from a view to its cluster. On a remote cluster, a destructive command passes only after the user has
-//! typed the name of what it affects. On klar's own, a command that deletes more than the user has named needs a click.
+//! typed the name of what it affects. On klar's own, a command that deletes more than the user has named needs a click,
+//! and joining an application's group needs the group's name.
 //!
 //! The source is private to this file, so no button, key, undo chip or dialog can bypass it.
 

@@ -1,5 +1,5 @@
 //! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog,
-//! exports, starting a second klar, and a message box for when no window opens.
+//! exports, and a message box for when no window opens.
 
 pub mod export;
 pub mod file_picker;

@@ -41,7 +41,7 @@ pub fn supports_scenes(view: &ViewContext<'_>) -> bool {
     view.abilities.change_topics && view.abilities.produce && view.profile().controls_brokers
 }
 
-/// Whether *Try it* is not at work.
+/// Whether no command of *Try it* is pending.
 pub fn is_idle(view: &ViewContext<'_>) -> bool {
     view.state.features.get::<PendingTryIt>().0.is_none()
 }
