@@ -28,16 +28,23 @@ fn would_overwrite(path: &Path) -> bool {
     read.is_err() || !start.starts_with(REPORT_START.as_bytes())
 }
 
-pub fn write(
-    path: &Path,
-    scenarios: &[ScenarioReport],
-    error: Option<&CheckError>,
-) -> io::Result<()> {
+/// Fails if the file is not klar's to replace.
+pub fn check_replaceable(path: &Path) -> io::Result<()> {
     if would_overwrite(path) {
         return Err(io::Error::other(
             "it exists, and is not a report of klar check",
         ));
     }
+    Ok(())
+}
+
+pub fn write(
+    path: &Path,
+    scenarios: &[ScenarioReport],
+    error: Option<&CheckError>,
+) -> io::Result<()> {
+    // The program under test may have written the file since the check began.
+    check_replaceable(path)?;
 
     std::fs::create_dir_all(path.parent().unwrap_or(path))?;
     let mut file = AtomicFile::create(path, true)?;

@@ -171,6 +171,13 @@ pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
         let printed = lines.try_for_each(|one| print_line(&text::list_line(one)));
         return printed.map_or(ExitCode::from(EXIT_CANNOT_RUN), |()| ExitCode::SUCCESS);
     }
+    if let Some(path) = &arguments.junit
+        && let Err(error) = junit::check_replaceable(path)
+    {
+        let error = CheckError::new(format!("cannot write {}: {error}", path.display()));
+        return ExitCode::from(arguments.print_result(&Err(error), &[]));
+    }
+
     let prepare = || {
         let interrupted =
             interrupt::listen().map_err(|error| CheckError::new(error.to_string()))?;
@@ -304,9 +311,13 @@ impl CheckArguments {
         })
     }
 
-    /// Prints the end of the check, writes the JUnit file, and returns the exit status.
-    fn report(&self, result: Result<CheckReport, CheckError>, finished: &[ScenarioReport]) -> u8 {
-        let (mut status, printed) = match &result {
+    /// Prints the end of the check, and returns the exit status.
+    fn print_result(
+        &self,
+        result: &Result<CheckReport, CheckError>,
+        finished: &[ScenarioReport],
+    ) -> u8 {
+        let (status, printed) = match result {
             Ok(report) => {
                 ProgressPrinter::new(self.json).print_summary(report);
                 let status = if report.passed { 0 } else { EXIT_VIOLATED };
@@ -326,16 +337,16 @@ impl CheckArguments {
             }
         };
 
-        // A proven failure counts for more than a report that cannot be written.
-        let error_status = if status == EXIT_VIOLATED {
-            status
-        } else {
-            EXIT_CANNOT_RUN
-        };
         if let Some(Err(error)) = printed {
             eprintln!("klar: {error}");
-            status = error_status;
+            return status_without_report(status);
         }
+        status
+    }
+
+    /// Prints the end of the check, writes the JUnit file, and returns the exit status.
+    fn report(&self, result: Result<CheckReport, CheckError>, finished: &[ScenarioReport]) -> u8 {
+        let status = self.print_result(&result, finished);
         if let Some(path) = &self.junit
             && let Err(error) = junit::write(path, finished, result.as_ref().err())
         {
@@ -343,9 +354,18 @@ impl CheckArguments {
                 "klar: cannot write {}: {error}",
                 one_line(&path.to_string_lossy())
             );
-            status = error_status;
+            return status_without_report(status);
         }
         status
+    }
+}
+
+/// A proven failure counts for more than a report that cannot be written.
+fn status_without_report(status: u8) -> u8 {
+    if status == EXIT_VIOLATED {
+        status
+    } else {
+        EXIT_CANNOT_RUN
     }
 }
 

@@ -368,6 +368,9 @@ fn a_wrong_setup_is_reported_before_the_program_starts() {
     );
     let misplaced = dir.error("--output invoices", &["python", "billing.py"]);
     assert_contains(&misplaced, &["Put -- before the program"]);
+    let foreign = error("--output invoices --junit start.toml");
+    assert_contains(&foreign, &["is not a report of klar check"]);
+    assert!(!foreign.contains("./missing"), "{foreign}");
 
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
