@@ -26,6 +26,7 @@ mod confirmation;
 mod control_client;
 mod copy;
 mod ctl;
+mod deletion_preview;
 mod environment;
 mod error;
 #[cfg(feature = "window")]

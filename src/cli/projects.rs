@@ -136,8 +136,12 @@ fn live_source(
     // A signal or `ctl stop` ends the program while the main thread is inside the window's loop.
     cluster.exit_when_stopped();
     // The window opens at once and shows the start file's progress.
-    let apply = options.apply_start().ok().flatten();
-    window.pending_command = apply.and_then(|command| cluster.link.send(command));
+    if let Ok(Some(apply)) = options.apply_start() {
+        match serve::start_file_refusal(options, cluster, &apply) {
+            Some(refusal) => window.notice = Some(refusal),
+            None => window.pending_command = cluster.link.send(apply),
+        }
+    }
     cluster.link.finish_startup();
     window.data_dir = Some(cluster.facts.dir.clone());
     window.title = if options.ephemeral {

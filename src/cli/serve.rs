@@ -6,12 +6,14 @@ use std::process::ExitCode;
 
 use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice, StartError};
 use klar_model::{
-    ClientLocation, Command, FailureKind, ListenerSnapshot, RegistryCommand, Route,
-    SecurityCommand, one_line,
+    ClientLocation, Command, Failure, FailureKind, ListenerSnapshot, RegistryCommand, Route,
+    SecurityCommand, one_line, shell_word,
 };
 use klar_runtime::stderr_queue::{self, BLOCKED_OUTPUT_TIMEOUT};
 use serde::Serialize;
 
+use super::deletion_preview;
+use super::error::with_data_dir;
 use super::initial_topics;
 use super::listener_notices;
 use super::options::GlobalOptions;
@@ -105,10 +107,37 @@ pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCod
 
 /// Applies the start file, if there is one. False if klar was stopped meanwhile.
 fn apply_start_file(options: &GlobalOptions, cluster: &Cluster) -> Result<bool, String> {
-    match options.apply_start()? {
-        Some(command) => run_and_log(cluster, command),
-        None => Ok(true),
+    let Some(command) = options.apply_start()? else {
+        return Ok(true);
+    };
+    if let Some(refusal) = start_file_refusal(options, cluster, &command) {
+        let advice = format!("Start klar without --start. {}", refusal.what_to_do);
+        return Err(format!("{}. {advice}", refusal.what));
     }
+    run_and_log(cluster, command)
+}
+
+/// Why a start may not run `apply`: the start file would delete what the last run would have kept.
+pub fn start_file_refusal(
+    options: &GlobalOptions,
+    cluster: &Cluster,
+    apply: &Command,
+) -> Option<Failure> {
+    let file = options.start.as_ref()?.display().to_string();
+    // Only a lasting directory has records of an earlier run.
+    cluster.facts.kept_dir.as_ref()?;
+
+    // Without a snapshot the cluster is stopping, and the command reports that.
+    let loss = deletion_preview::describe(apply, || cluster.snapshot()).ok()??;
+    let advice = format!(
+        "To confirm, run `klar ctl apply --yes {}`",
+        shell_word(&file)
+    );
+    Some(Failure::new(
+        "The start file was not applied",
+        format!("{file} {loss}"),
+        with_data_dir(&advice, options.data_dir.as_deref()),
+    ))
 }
 
 /// Returns false if klar was stopped meanwhile.

@@ -1,6 +1,9 @@
 //! A script needs `--yes` for a command that deletes what it has not named.
 
-use crate::program::{Klar, ctl, fresh_dir, words};
+use std::io::Read as _;
+use std::process::Stdio;
+
+use crate::program::{Klar, command, ctl, fresh_dir, words};
 
 const SERVE: [&str; 3] = ["--ephemeral", "--port=0", "--brokers=1"];
 
@@ -61,4 +64,35 @@ fn an_internal_topic_is_emptied_or_deleted_only_with_yes() {
     }
     ctl(&klar, "topics empty _schemas --yes");
     ctl(&klar, "topics empty orders");
+}
+
+#[test]
+fn a_start_refuses_a_start_file_that_would_delete_stored_records() {
+    let (dir, files) = (fresh_dir(), fresh_dir());
+    let file = files.path().join("short.toml");
+    let text = "[[topic]]\nname = 'orders'\nsettings = { 'retention.ms' = 30 }";
+    std::fs::write(&file, text).unwrap();
+    let mut klar = Klar::on(dir.path());
+    ctl(&klar, "topics create orders");
+    ctl(&klar, "produce orders --value kept");
+    klar.terminate();
+
+    let mut serve = command();
+    serve.args(["serve", "--port=0", "--exit-on-stdin-close", "--data-dir"]);
+    serve.arg(dir.path()).arg("--start").arg(&file);
+    // Standard input stays open, so that only the refusal ends klar.
+    serve.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = serve.stderr(Stdio::piped()).spawn().unwrap();
+    let stdin = child.stdin.take();
+    let ready_bytes = child.stdout.as_mut().unwrap().read(&mut [0]).unwrap();
+    drop(stdin);
+    let output = child.wait_with_output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert_eq!((ready_bytes, output.status.code()), (0, Some(1)), "{error}");
+    assert!(error.contains("1 record of orders"), "{error}");
+    assert!(error.contains("apply --yes"), "{error}");
+
+    let klar = Klar::on(dir.path());
+    ctl(&klar, "topics apply-retention orders");
+    assert!(ctl(&klar, "consume orders").contains("kept"));
 }
