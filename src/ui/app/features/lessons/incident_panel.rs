@@ -226,7 +226,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solv
 fn draw_remedy_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let remedy = view.state.features.get::<LessonController>().remedy();
     if remedy.is_some_and(|remedy| {
-        widgets::primary_button_if(ui, view.present.is_none(), remedy.label()).clicked()
+        widgets::primary_button_if(ui, view.present.is_none(), &remedy.label).clicked()
     }) {
         apply_remedy(view);
     }
