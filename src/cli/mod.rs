@@ -164,6 +164,7 @@ const START_OPTIONS: &[&str] = &[
     "strict",
     "secure",
     "no_login",
+    "allow_deletion",
 ];
 
 /// The subcommands that start no cluster, each with whether it accepts `--data-dir`.

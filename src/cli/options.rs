@@ -67,6 +67,9 @@ pub struct GlobalOptions {
     /// A broker configuration by Kafka's name; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", global = true, value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
+    /// Start even if new settings or the start file delete records that the last run would have kept
+    #[arg(long, global = true)]
+    pub allow_deletion: bool,
     /// Run a schema registry with Confluent's REST API on this port; 0 takes any free port [default port: 8081, or the next
     /// free one]
     #[arg(long, value_name = "PORT", global = true)]

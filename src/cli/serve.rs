@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice, StartError};
+use klar_cluster::{CleanupChange, Cluster, ClusterEnd, ClusterLink, PortChoice, StartError};
 use klar_model::{
     ClientLocation, Command, Failure, FailureKind, ListenerSnapshot, RegistryCommand, Route,
     SecurityCommand, one_line, shell_word,
@@ -16,11 +16,13 @@ use super::deletion_preview;
 use super::error::with_data_dir;
 use super::initial_topics;
 use super::listener_notices;
-use super::options::GlobalOptions;
+use super::options::{GlobalOptions, StartRequest};
 use super::unmet_settings;
 
 /// The exit code after a broker crash: `EX_SOFTWARE` in sysexits.
 const EXIT_CRASHED: u8 = 70;
+
+const ALLOW_DELETION_ADVICE: &str = "to confirm, start klar once with --allow-deletion";
 
 /// The one line on stdout that says clients can connect.
 #[derive(Debug, Serialize)]
@@ -111,8 +113,7 @@ fn apply_start_file(options: &GlobalOptions, cluster: &Cluster) -> Result<bool, 
         return Ok(true);
     };
     if let Some(refusal) = start_file_refusal(options, cluster, &command) {
-        let advice = format!("Start klar without --start. {}", refusal.what_to_do);
-        return Err(format!("{}. {advice}", refusal.what));
+        return Err(format!("{}; {ALLOW_DELETION_ADVICE}", refusal.what));
     }
     run_and_log(cluster, command)
 }
@@ -123,9 +124,11 @@ pub fn start_file_refusal(
     cluster: &Cluster,
     apply: &Command,
 ) -> Option<Failure> {
-    let file = options.start.as_ref()?.display().to_string();
     // Only a lasting directory has records of an earlier run.
-    cluster.facts.kept_dir.as_ref()?;
+    if options.allow_deletion || cluster.facts.kept_dir.is_none() {
+        return None;
+    }
+    let file = options.start.as_ref()?.display().to_string();
 
     // Without a snapshot the cluster is stopping, and the command reports that.
     let loss = deletion_preview::describe(apply, || cluster.snapshot()).ok()??;
@@ -185,6 +188,10 @@ pub fn start_on(
     let implied_dir = implied_dir.filter(|_| options.data_dir.is_none());
     unmet_settings::refuse(&request.config.settings, &request.extras, implied_dir)?;
 
+    if !options.allow_deletion {
+        refuse_deleting_settings(&request)?;
+    }
+
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
     klar_cluster::discovery::allow_entries_in_home();
@@ -204,6 +211,24 @@ pub fn start_on(
         cluster.link.resume_registry(any_port);
     }
     Ok(cluster)
+}
+
+/// Fails if the brokers' new settings would delete what the last run would have kept.
+fn refuse_deleting_settings(request: &StartRequest) -> Result<(), LaunchError> {
+    let change = CleanupChange::of(&request.config).map_err(|error| error.to_string())?;
+    let Some(CleanupChange { unchanged, command }) = change else {
+        return Ok(());
+    };
+
+    // Only running brokers can count the records, and with the new settings they would begin to delete them.
+    let mut extras = request.extras.clone();
+    extras.is_unlisted = true;
+    let cluster = Cluster::start_with(unchanged, PortChoice::Temporary, &extras)?;
+    let loss = deletion_preview::describe(&command, || cluster.snapshot());
+    match loss.map_err(|error| error.to_string())? {
+        Some(loss) => Err(format!("the new settings {loss}; {ALLOW_DELETION_ADVICE}").into()),
+        None => Ok(()),
+    }
 }
 
 /// Waits until the cluster stops and returns the exit code.

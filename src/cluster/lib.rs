@@ -68,6 +68,7 @@ pub use link::ClusterLink;
 use link::ClusterRequest;
 pub use link::stopping_failure;
 pub use listeners::SETTINGS as LISTENER_SETTINGS;
+pub use remembered_settings::CleanupChange;
 pub use signals::ShutdownSignals;
 pub use start::StartError;
 

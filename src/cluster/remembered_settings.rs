@@ -4,7 +4,8 @@
 //! the records of runs that never asked for it.
 //!
 //! `settings.json` has version 1, the broker configurations in `settings`, and `authorizer`, which is null while that
-//! is off. The file is absent if there is nothing to remember. A cluster in memory neither reads nor writes it.
+//! is off. `cleanup` has the last run's retention and cleanup policy, long or short, for the next start to compare with.
+//! The file is absent if there is nothing to remember. A cluster in memory neither reads nor writes it.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write as _};
@@ -13,10 +14,10 @@ use std::path::Path;
 use klar_base::ids::BrokerId;
 use klar_broker::BrokerSettings;
 use klar_broker::security_configs::AUTHORIZER_CLASS_NAME;
-use klar_model::configs::list_elements;
-use klar_model::{AuthorizerSettings, Durability, STANDARD_AUTHORIZER, one_line};
+use klar_model::configs::{list_elements, topic_config_def};
+use klar_model::{AuthorizerSettings, Command, Durability, STANDARD_AUTHORIZER, one_line};
 use klar_os::{AtomicFile, read_regular, with_path};
-use klar_storage::{Disk as _, RealDisk};
+use klar_storage::{BrokerRoster, Disk as _, RealDisk};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterConfig, StartExtras};
@@ -75,13 +76,83 @@ struct RememberedSettings {
     version: u32,
     settings: BTreeMap<String, String>,
     authorizer: Option<AuthorizerSettings>,
+    cleanup: BTreeMap<String, String>,
 }
 
 const NOTHING_REMEMBERED: RememberedSettings = RememberedSettings {
     version: FILE_VERSION,
     settings: BTreeMap::new(),
     authorizer: None,
+    cleanup: BTreeMap::new(),
 };
+
+/// A start whose retention or cleanup policy is not that of the last run.
+pub struct CleanupChange {
+    /// The same start with the last run's values.
+    pub unchanged: ClusterConfig,
+    /// What would give that cluster the new ones.
+    pub command: Command,
+}
+
+impl CleanupChange {
+    /// `None` if nothing changes, or if the start finds no records of an earlier run.
+    ///
+    /// # Errors
+    /// The file of the remembered settings cannot be read.
+    pub fn of(config: &ClusterConfig) -> io::Result<Option<CleanupChange>> {
+        let Some(dir) = &config.data_dir else {
+            return Ok(None);
+        };
+        let roster = BrokerRoster::load(&mut RealDisk::default(), dir);
+        let has_run = roster.is_ok_and(|roster| roster.is_some());
+        if config.durability == Durability::Memory || !has_run {
+            return Ok(None);
+        }
+
+        let remembered = read(dir)?;
+        let mut named: BTreeMap<String, String> = config.settings.iter().cloned().collect();
+        named.extend(settings_to_recall(&remembered.settings, &named));
+        let cleanup = cleanup_defaults(&named);
+        // A default that is no longer named keeps at least as much as before.
+        let is_known = |(name, value)| remembered.cleanup.get(name) == Some(value);
+        if cleanup.iter().all(is_known) {
+            return Ok(None);
+        }
+
+        let mut unchanged = config.clone();
+        let is_cleanup = |name: &str| cleanup_synonyms().flatten().any(|(one, _)| *one == name);
+        unchanged.settings.retain(|(name, _)| !is_cleanup(name));
+        unchanged.settings.extend(remembered.cleanup);
+
+        let configs = cleanup.into_iter().map(|(name, value)| (name, Some(value)));
+        let command = Command::AlterBrokers {
+            configs: configs.collect(),
+        };
+        Ok(Some(CleanupChange { unchanged, command }))
+    }
+}
+
+/// For each topic configuration that decides which records stay, the broker settings behind it, with their factors.
+fn cleanup_synonyms() -> impl Iterator<Item = &'static [(&'static str, i64)]> {
+    let configs = ["retention.ms", "retention.bytes", "cleanup.policy"].into_iter();
+    configs
+        .filter_map(topic_config_def)
+        .map(|config| config.falls_back_to)
+}
+
+/// The values that `named` gives those configurations, each under the name of its first setting.
+fn cleanup_defaults(named: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let default_of = |synonyms: &[(&str, i64)]| {
+        let mut given = synonyms.iter();
+        let (value, factor) = given.find_map(|(name, factor)| Some((named.get(*name)?, factor)))?;
+        let value = match value.trim().parse::<i64>() {
+            Ok(number) => number.saturating_mul(*factor).max(-1).to_string(),
+            Err(_) => value.clone(),
+        };
+        Some((synonyms[0].0.to_owned(), value))
+    };
+    cleanup_synonyms().filter_map(default_of).collect()
+}
 
 /// Adds the remembered settings for which this start names no new value.
 pub fn recall(dir: &Path, config: &mut ClusterConfig, extras: &StartExtras) -> io::Result<()> {
@@ -122,6 +193,7 @@ pub fn store(dir: &Path, config: &ClusterConfig) -> io::Result<()> {
     update(dir, |remembered| {
         remembered.settings = settings_to_remember(&named);
         remembered.authorizer = checked.authorizer;
+        remembered.cleanup = cleanup_defaults(&named);
     })
 }
 

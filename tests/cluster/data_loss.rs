@@ -90,7 +90,7 @@ fn a_start_refuses_a_start_file_that_would_delete_stored_records() {
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!((ready_bytes, output.status.code()), (0, Some(1)), "{error}");
     assert!(error.contains("1 record of orders"), "{error}");
-    assert!(error.contains("apply --yes"), "{error}");
+    assert!(error.contains("--allow-deletion"), "{error}");
 
     let klar = Klar::on(dir.path());
     ctl(&klar, "topics apply-retention orders");

@@ -14,6 +14,16 @@ fn start(dir: &Path, options: &[&str]) -> Klar {
     Klar::with(&[&ONE_BROKER[..], &place[..], options].concat())
 }
 
+/// The message of a start that fails.
+fn refusal(dir: &Path, options: &[&str]) -> String {
+    let mut serve = command();
+    serve.arg("serve").args(ONE_BROKER).args(options);
+    let output = serve.arg("--data-dir").arg(dir).output().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success(), "{error}");
+    error
+}
+
 fn authorizer(klar: &Klar) -> Value {
     klar.snapshot()["security"]["authorizer"].clone()
 }
@@ -38,9 +48,30 @@ fn a_start_without_the_earlier_retention_keeps_old_records() {
     assert!(ctl(&klar, "consume ledger").contains("old"));
     klar.terminate();
 
-    let klar = start(dir.path(), &["--set", "log.retention.hours=1"]);
+    let hour = ["--set", "log.retention.hours=1"];
+    let error = refusal(dir.path(), &hour);
+    assert!(error.contains("would delete 1 record of ledger"), "{error}");
+    let mut klar = start(dir.path(), &[]);
+    ctl(&klar, "topics apply-retention ledger");
+    assert!(ctl(&klar, "consume ledger").contains("old"));
+    klar.terminate();
+
+    // Once it is confirmed, the same setting asks nothing.
+    start(dir.path(), &[&hour[..], &["--allow-deletion"]].concat()).terminate();
+    let klar = start(dir.path(), &hour);
     ctl(&klar, "topics apply-retention ledger");
     assert_eq!(ctl(&klar, "consume ledger"), "");
+}
+
+#[test]
+fn a_shorter_retention_that_deletes_nothing_needs_no_confirmation() {
+    let dir = fresh_dir();
+    let mut klar = start(dir.path(), &[]);
+    ctl(&klar, "produce ledger --value new");
+    klar.terminate();
+
+    let klar = start(dir.path(), &["--set", "log.retention.hours=24"]);
+    assert!(ctl(&klar, "consume ledger").contains("new"));
 }
 
 #[test]
@@ -73,11 +104,7 @@ fn the_frozen_sample_is_read_and_a_damaged_or_newer_file_stops_the_start() {
 
     for text in [&sample[..20], newer.as_str()] {
         fs::write(&file, text).unwrap();
-        let mut serve = command();
-        serve.arg("serve").args(ONE_BROKER).arg("--data-dir");
-        let output = serve.arg(dir.path()).output().unwrap();
-        let error = String::from_utf8(output.stderr).unwrap();
-        assert!(!output.status.success(), "{error}");
+        let error = refusal(dir.path(), &[]);
         assert!(error.contains("settings.json"), "{error}");
         assert_eq!(fs::read_to_string(&file).unwrap(), text);
     }

@@ -4,7 +4,7 @@ use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::{DetailLevel, EventKind, RecordFocus, RemoteSnapshot, RemoteState};
 use klar_protocol::ApiKey;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::harness::{BOOTSTRAP, Fault, SurveyHarness, groups, lanes, rows};
 use super::mock::topic_name;
