@@ -55,7 +55,7 @@ help:
 	@echo 'make screenshots  take the pictures of screenshots/ anew'
 
 cargo:
-	@command -v cargo >/dev/null || { echo 'klar needs Rust 1.95 or newer. Run this, then try again:' >&2; \
+	@command -v cargo >/dev/null || { echo 'klar needs Rust 1.100 or newer. Run this, then try again:' >&2; \
 	  echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh" >&2; exit 1; }
 
 build-packages: cargo

@@ -52,8 +52,8 @@ jobs:
       matrix:
         include:
           - { name: current Rust, runner: ubuntu-24.04, toolchain: stable }
-          - { name: Linux on arm64, runner: ubuntu-24.04-arm, toolchain: 1.95.0 }
-          - { name: macOS, runner: macos-15, toolchain: 1.95.0 }
+          - { name: Linux on arm64, runner: ubuntu-24.04-arm, toolchain: 1.100.1 }
+          - { name: macOS, runner: macos-15, toolchain: 1.100.1 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:

@@ -22,7 +22,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     # The runner's own glibc is too new for the packages. Their checks create namespaces, which needs the privileges.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
     timeout-minutes: 120
     env:

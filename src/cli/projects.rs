@@ -69,7 +69,7 @@ impl DataDirCluster {
     }
 
     /// Stops it for another project, and waits until its ports are free.
-    fn leave(self, removal_timeout: Duration) -> Result<ExitCode, String> {
+    fn leave(self, removal_timeout: Duration) -> Result<(), String> {
         // While their requests are held, the members cannot join again. That is possible only in this process.
         let _held = match &self {
             DataDirCluster::Started(cluster) => {
@@ -77,10 +77,10 @@ impl DataDirCluster {
                 Some(cluster.link.hold_requests())
             }
             DataDirCluster::AlreadyRunning(_, Some(_)) => None,
-            DataDirCluster::AlreadyRunning(_, None) => return Ok(ExitCode::SUCCESS),
+            DataDirCluster::AlreadyRunning(_, None) => return Ok(()),
         };
         remove_all_members(self.dir(), removal_timeout);
-        self.stop("another project was opened")
+        self.stop("another project was opened").map(drop)
     }
 
     /// Waits until its ports are free. A cluster that is not this window's own goes on.

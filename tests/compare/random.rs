@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use crate::comparator::{ClusterComparator, StepMismatch};

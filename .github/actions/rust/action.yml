@@ -4,7 +4,7 @@ description: Installs a Rust toolchain as the default, and caches the compiled d
 inputs:
   toolchain:
     description: The toolchain, as rustup names it.
-    default: 1.95.0
+    default: 1.100.1
   cache-key:
     description: Separates the caches of a matrix whose jobs build different things on the same system.
     default: ""

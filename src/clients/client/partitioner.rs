@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{KeyHash, PartitionIndex};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// Chooses partitions for one producer.
 #[derive(Debug)]

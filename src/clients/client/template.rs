@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use klar_base::ids::Time;
 use klar_base::typed_amounts::parse_duration_ns;
-use rand::Rng;
+use rand::RngExt;
 use thiserror::Error;
 
 const DEFAULT_FLOAT_SCALE: usize = 3;
@@ -167,7 +167,7 @@ impl RecordTemplate {
     }
 
     /// The text for record number `n`.
-    pub fn render(&self, random: &mut impl Rng, n: u64, now: Time) -> String {
+    pub fn render(&self, random: &mut impl RngExt, n: u64, now: Time) -> String {
         let mut out = String::new();
         for part in &self.parts {
             part.render(random, n, now, &mut out);
@@ -274,7 +274,7 @@ fn two_numbers<T: std::str::FromStr>(arguments: &str) -> Option<(T, T)> {
 }
 
 impl TemplatePart {
-    fn render(&self, random: &mut impl Rng, n: u64, now: Time, out: &mut String) {
+    fn render(&self, random: &mut impl RngExt, n: u64, now: Time, out: &mut String) {
         // Writing to a String cannot fail.
         let _ = match self {
             TemplatePart::Text(text) => out.write_str(text),
@@ -407,7 +407,7 @@ fn email(first: &str, last: &str) -> String {
     format!("{first}.{last}@example.com").to_lowercase()
 }
 
-fn one_of(words: &'static [&'static str], random: &mut impl Rng) -> &'static str {
+fn one_of(words: &'static [&'static str], random: &mut impl RngExt) -> &'static str {
     words[random.random_range(0..words.len())]
 }
 

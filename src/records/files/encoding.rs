@@ -1,6 +1,6 @@
 //! Detects a file's text encoding and decodes it in chunks.
 
-use chardetng::EncodingDetector;
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Decoder, DecoderResult, Encoding, REPLACEMENT, UTF_8, UTF_16BE, UTF_16LE};
 
 use super::RecordFormatError;
@@ -140,9 +140,9 @@ fn guess_legacy_encoding(
     beginning: &[u8],
     is_whole: bool,
 ) -> Result<(&'static Encoding, Option<String>), RecordFormatError> {
-    let mut detector = EncodingDetector::new();
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(beginning, is_whole);
-    let (encoding, is_likely) = detector.guess_assess(None, false);
+    let encoding = detector.guess(None, Utf8Detection::Deny);
     let (text, _) = encoding.decode_without_bom_handling(beginning);
     // The last character may be cut.
     let text = if is_whole {
@@ -158,7 +158,7 @@ fn guess_legacy_encoding(
     let has_controls = text
         .chars()
         .any(|c| ('\u{80}'..='\u{9f}').contains(&c) || c == '\u{fffd}' || c == '\0');
-    if !is_likely || has_controls || is_garbled(text) {
+    if has_controls || is_garbled(text) {
         let why = "shows that the file is not UTF-8, and klar does not recognize its encoding";
         return Err(RecordFormatError::new(word, why, CHOOSE_ENCODING_HINT));
     }

@@ -196,7 +196,7 @@ impl BrokerNode {
 
     /// An unused topic id that is neither all zeros nor one of Kafka's reserved first hundred.
     pub(crate) fn new_topic_id(&mut self) -> TopicId {
-        use rand::Rng as _;
+        use rand::RngExt as _;
         loop {
             let mut bytes: [u8; 16] = self.rng.random();
             // Set the version and variant bits of a random UUID, as Kafka does.

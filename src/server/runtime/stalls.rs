@@ -106,7 +106,7 @@ impl StallBoard {
         let earlier = |due_us: i64| (due_us != UNUSED).then_some(due_us.min(latest_us));
         for slot in &self.slots {
             // This fails only for an unused slot.
-            let _ = slot.due_us.fetch_update(SeqCst, SeqCst, earlier);
+            let _ = slot.due_us.try_update(SeqCst, SeqCst, earlier);
         }
     }
 }

@@ -4,7 +4,7 @@
 //! does not change what clients write.
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// The streams of one run.
 #[derive(Debug)]

@@ -284,7 +284,7 @@ fn diverging_epoch(
 }
 
 fn new_fetch_session_id(node: &mut BrokerNode) -> i32 {
-    use rand::Rng as _;
+    use rand::RngExt as _;
     node.rng.random_range(1..=i32::MAX)
 }
 

@@ -15,7 +15,7 @@ use klar_protocol::messages::sasl_authenticate::{
 };
 use klar_protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use klar_protocol::{ErrorCode, WireReader};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::principal::KafkaPrincipal;
 use crate::request::{Disposition, HandlerResult, RequestContext};

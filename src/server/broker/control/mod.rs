@@ -33,7 +33,7 @@ use klar_state::metadata::decide::{BrokerSessions, DecisionContext, ReportedLogs
 use klar_state::metadata::{BrokerSettings, MetadataImage};
 use klar_state::quorum::{ElectionState, QuorumConfig, QuorumNode, SnapshotId};
 use metadata_log::{KnownBrokers, MetadataLog};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use snapshots::{SnapshotDownload, SnapshotPolicy};
 

@@ -153,7 +153,7 @@ impl ControlPlane {
         now: Time,
         error: ErrorCode,
     ) {
-        use rand::Rng as _;
+        use rand::RngExt as _;
         self.registration.due = now.plus_ms(RETRY_BACKOFF_MS);
         let is_stale = matches!(
             error,

@@ -56,7 +56,7 @@ pub(crate) fn update_group_shard(
     writes: bool,
     update: impl FnOnce(&mut GroupShard, &GroupCaller) -> GroupOutput,
 ) -> Result<(Option<GroupReply>, CommitBarrier), GroupError> {
-    use rand::Rng as _;
+    use rand::RngExt as _;
     if writes && !can_write_shard(&broker.replicas, &broker.groups.shards, index) {
         return Err(GroupError::NotAvailable);
     }

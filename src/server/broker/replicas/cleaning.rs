@@ -11,7 +11,7 @@ use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
 use klar_model::{CleaningRun, CleaningSnapshot, Durability, EventKind};
 use klar_storage::{CleanerConfig, CleanerRun, Log};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::ReplicaManager;
 use super::partition::{HostedPartition, HostedTopic};

@@ -7,7 +7,7 @@ use klar_auth::{
 use klar_base::wall_clock::WallTime;
 use klar_model::SecurityProtocol::{self, SaslPlaintext, Ssl};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 pub const PLAIN_USERS: (&str, &str) = (
     "listener.name.secure.plain.sasl.jaas.config",

@@ -8,7 +8,7 @@ use klar_protocol::ErrorCode;
 use klar_protocol::records::{BatchBuilder, batches};
 use klar_storage::LeaderEpochCache;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::super::*;
 use super::controller::{ModelController, ModelImage};

@@ -116,7 +116,7 @@ fn retired_incarnation_records(
 #[cfg(test)]
 mod tests {
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::metadata::{PartitionChange, PartitionImage};

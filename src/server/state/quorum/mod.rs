@@ -58,7 +58,7 @@ use klar_base::plants::{PlantedBug, is_planted};
 use klar_protocol::ErrorCode;
 pub use log_view::LogView;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use requests::ElectionResponse;
 pub use requests::METADATA_TOPIC_ID;
 pub use role::QuorumRoleName;

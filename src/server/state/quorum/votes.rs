@@ -15,7 +15,7 @@ use klar_protocol::messages::begin_quorum_epoch::{
 };
 use klar_protocol::messages::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
 use klar_protocol::messages::vote::{VoteRequest, VoteResponse};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::requests::{self, ElectionResponse, EpochAnnouncement, VoteSolicitation};
 use super::{

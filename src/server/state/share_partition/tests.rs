@@ -7,7 +7,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::plants::{PlantedBug, plant_bug};
 use klar_model::{MAX_SHARE_RANGES_SHOWN, ShareGroupSettings, SharePartitionSnapshot};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{
     AcknowledgeError, AcquireLimits, SharePartition, ShareWriteToken, parse_acknowledgements,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, PartitionIndex, Time, TopicId};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::ShareStateError::{FencedLeaderEpoch, FencedStateEpoch, Invalid, UnknownPartition};
 use super::ShareStateRequest::{Delete, Initialize, Read, ReadSummary, Write};

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::{DirEntryInfo, Disk, RESERVE_FILE, VolumeSpace};
 use crate::error::StorageError;

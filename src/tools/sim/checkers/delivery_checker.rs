@@ -19,7 +19,7 @@ use klar_model::{
     SnapshotFocus, TopicSnapshot,
 };
 use klar_protocol::records::batches;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::checkers::fetch_sniffer::{FetchSniffer, GroupPartitionId, LogRecordId};

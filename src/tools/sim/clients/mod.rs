@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine, LinkId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use self::admin_workload::AdminWorkload;

@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{ClientError, DeliveryReport, Producer, ProducerConfig, ProducerRecord, SendId};
 use klar_model::{Acks, PartitionBy, ProducerSettings};
 use klar_protocol::ErrorCode;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::clients::payload;

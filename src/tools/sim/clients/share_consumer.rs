@@ -9,7 +9,7 @@ use klar_client::{
     ShareEvent, ShareRecord,
 };
 use klar_model::AcknowledgeType;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::clients::payload;

@@ -13,7 +13,7 @@ use klar_client::{
     TransactionEvent, TransactionPhase,
 };
 use klar_model::{Acks, Compression, PartitionBy, ProducerSettings};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::clients::payload;

@@ -11,7 +11,7 @@ use klar_base::ids::{BrokerId, Offset, Time};
 use klar_model::Durability;
 use klar_protocol::records::batches;
 use klar_storage::{MemoryDisk, recovery_points};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

@@ -9,7 +9,7 @@ use std::path::Path;
 use klar_base::ids::BrokerId;
 use klar_broker::FATAL_STOP_PREFIX;
 use klar_storage::{BrokerDir, Disk as _, RESERVE_FILE, ReservingDisk};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use crate::plan::profiles::{SimFaultKind, SimProfile};

@@ -9,7 +9,7 @@ use klar_broker::{
     SentSinceReset,
 };
 use klar_model::GroupSnapshot;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::history::SimPartitionId;
 use crate::history::groups::SimGroupId;

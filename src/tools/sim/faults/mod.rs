@@ -15,7 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_broker::Broker;
 use klar_model::{Acks, Compression, Durability};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use self::full_disk::is_justified_stop;
 use crate::clients::producer::SimProducer;

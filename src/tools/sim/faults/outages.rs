@@ -11,7 +11,7 @@ use klar_broker::ClusterDisks;
 use klar_model::Durability;
 use klar_protocol::records::batches;
 use klar_storage::{BrokerDir, Disk, MemoryDisk};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

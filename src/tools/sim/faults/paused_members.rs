@@ -4,7 +4,7 @@
 
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{HeldTimeouts, MemberSession};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::clients::SimWorkload;
 use crate::rng::stream;

@@ -4,7 +4,7 @@
 use klar_base::ids::Time;
 use klar_broker::{MAX_REST_MS, RestAgreement};
 use klar_model::EventKind;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::checkers::invariants::InvariantFailure;

@@ -5,7 +5,7 @@
 use klar_base::ids::BrokerId;
 use klar_base::links::LinkEndpoint;
 use klar_model::{Acks, DEFAULT_REQUEST_TIMEOUT_MS};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use crate::report::SimCounters;

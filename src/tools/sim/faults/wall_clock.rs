@@ -6,7 +6,7 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::{WallOffset, WallTime};
 use klar_protocol::records::batches;
 use klar_storage::MemoryDisk;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use crate::checkers::invariants::{InvariantFailure, segments};

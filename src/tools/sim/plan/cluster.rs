@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::Durability;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 

@@ -2,7 +2,7 @@
 //!
 //! It uses a separate random stream, so the rest of a seed's schedule does not change.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use crate::rng::stream;

@@ -14,7 +14,7 @@ pub(crate) mod transactions;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_model::{Acks, Compression, Durability};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

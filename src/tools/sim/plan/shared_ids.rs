@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::rng::stream;
 use crate::schedule::{SimConsumerPlan, SimOutsiderPlan, SimSchedule};

@@ -11,7 +11,7 @@ use klar_base::links::{DeliveryOutcome, LinkEndpoint, LinkTable};
 use klar_broker::effect::PeerChannel;
 use klar_client::LinkId;
 use klar_protocol::ApiKey;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::report::SimCounters;

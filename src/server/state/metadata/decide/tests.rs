@@ -3,7 +3,7 @@
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, Time};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::rig::{ControllerFixture, id, ids};
 use super::*;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_protocol::{ErrorCode, RecordRanges};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::disk::TestLog;
 use crate::quorum::follower::common_end;

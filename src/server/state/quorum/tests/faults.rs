@@ -1,7 +1,7 @@
 //! The faults of a run: generated up front from the seed, then executed.
 
 use klar_base::ids::{BrokerId, Time};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::network::{Link, Network, NetworkConditions};

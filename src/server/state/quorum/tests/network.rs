@@ -14,7 +14,7 @@ use klar_protocol::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapsho
 use klar_protocol::messages::vote::VoteResponse;
 use klar_protocol::{ErrorCode, RecordRanges, WireReader, WireWriter};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::disk::{TestLog, TestRecord, offset};
 use super::invariants::QuorumChecker;

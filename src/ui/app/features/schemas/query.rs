@@ -170,7 +170,7 @@ fn diff_lines(older: &str, newer: &str) -> Vec<SchemaLine> {
             push_line(lines, SchemaLineKind::Omitted, None, &note);
         }
     };
-    let context = match diff.new_slices().len() {
+    let context = match diff.new_len() {
         0..=MAX_UNFOLDED_LINES => MAX_UNFOLDED_LINES,
         _ => CONTEXT_LINES,
     };
@@ -189,10 +189,7 @@ fn diff_lines(older: &str, newer: &str) -> Vec<SchemaLine> {
             push_line(&mut lines, kind, number, change.value());
         }
     }
-    omit(
-        &mut lines,
-        diff.new_slices().len().saturating_sub(next_index),
-    );
+    omit(&mut lines, diff.new_len().saturating_sub(next_index));
     lines
 }
 
