@@ -154,7 +154,7 @@ clients: build-packages
 
 # ARGS=fixed is the written sequences alone: nothing in it is left to chance.
 compare: build-packages
-	@.ci/packages default-jre-headless=java maven=mvn
+	@.ci/languages java
 	KLAR_COMPARE=$(or $(MINUTES),3) $(TEST_BUILD) cargo test --locked --workspace --test compare -- $(ARGS)
 
 # These run the release. If KLAR_BIN names the program, the build of `make test` is enough to drive it.

@@ -26,10 +26,8 @@ jobs:
       - uses: ./.github/actions/rust
         with:
           cache-key: ${{ matrix.step }}
-      - uses: actions/setup-node@v6
-        if: matrix.step == 'clients'
-        with:
-          node-version: ^20.20
+      - uses: ./.github/actions/languages
+        if: matrix.step == 'clients' || matrix.step == 'compare'
       - name: Cache the foreign clients and Apache Kafka
         uses: actions/cache@v5
         if: matrix.step == 'clients' || matrix.step == 'compare'

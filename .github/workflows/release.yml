@@ -33,17 +33,10 @@ jobs:
       - run: chown -R root .
       - name: Install the libraries of a desktop
         run: .ci/packages libx11-xcb1 libxcursor1 libxi6 libxkbcommon-x11-0 libgl1 libegl1 libgl1-mesa-dri
-      # Debian 12 has Node 18. This is the oldest that the Node fixture supports.
-      - uses: actions/setup-node@v6
-        if: contains(matrix.packages, 'node')
+      # Every job writes a wheel.
+      - uses: ./.github/actions/languages
         with:
-          node-version: ^20.20
-      # Debian 12 has Go 1.19, and the Go fixture needs 1.22.
-      - uses: actions/setup-go@v6
-        if: contains(matrix.packages, 'go')
-        with:
-          go-version-file: src/fixtures/go/go.mod
-          cache: false
+          names: python ${{ matrix.packages }}
       - run: make dist ARGS='${{ matrix.packages }}'
       # Both Linux jobs write and check the wheel without klar. A release can have only one file of that name.
       - run: rm target/dist/klar_kafka-*-any.whl
@@ -60,6 +53,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/rust
+      - uses: ./.github/actions/languages
+        with:
+          names: python
       - name: Install the tools of dist/
         run: |
           brew install bash coreutils findutils gnu-tar kcat librsvg

@@ -15,9 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/rust
-      - uses: actions/setup-node@v6
-        with:
-          node-version: ^20.20
+      - uses: ./.github/actions/languages
       - run: make test-all
       - uses: actions/upload-artifact@v6
         if: always()

@@ -28,7 +28,7 @@ fn go() {
 }
 
 fn write_and_check(package: &str, client: &str) {
-    // This installs the language, so that the scripts never run apt at the same time as another test.
+    // This installs the client's system packages, so that the scripts never run apt at the same time as another test.
     let installed = install::home(client).with_file_name("fixtures");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let scratch = tempfile::tempdir().unwrap();

@@ -11,7 +11,9 @@ use std::process::Command;
 /// install it into the current directory, and the driver's command line. `$DRIVERS` is where the drivers are.
 struct ClientPackage {
     names: &'static [&'static str],
-    /// Programs that must be there, each with the Debian packages that bring it.
+    /// The arguments of `.ci/languages`.
+    languages: &'static [&'static str],
+    /// Other programs that must be there, each with the Debian packages that bring it.
     programs: &'static [(&'static str, &'static str)],
     pins: &'static [&'static str],
     install: &'static str,
@@ -20,14 +22,17 @@ struct ClientPackage {
 const CLIENTS: &[ClientPackage] = &[
     ClientPackage {
         names: &["kcat", "confluent", "kafka_python"],
-        programs: &[("kcat", "kcat"), ("python3", "python3 python3-venv")],
-        pins: &["python/requirements.txt"],
-        install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
+        languages: &["python"],
+        programs: &[("kcat", "kcat")],
+        pins: &["python/requirements.txt", "python/.python-version"],
+        // lz4 has no wheel for Python 3.15. Where no pyenv provides the version of that file, pip compiles lz4.
+        install: "to=$PWD && { (cd \"$DRIVERS/python\" && python3 -m venv \"$to/venv\") || python3 -m venv venv; } && \
                   venv/bin/python -m pip install -q -r \"$DRIVERS/python/requirements.txt\"",
     },
     ClientPackage {
         names: &["java"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &[
             "java/pom.xml",
             "java/Admin.java",
@@ -45,7 +50,8 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["tools"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &[
             "tools/pom.xml",
             "tools/BusyStreams.java",
@@ -58,14 +64,16 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["connect"],
-        programs: &[("java", "default-jre-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &["connect/pom.xml"],
         install: "cp \"$DRIVERS/connect/pom.xml\" . && \
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs",
     },
     ClientPackage {
         names: &["kafka_go", "sarama", "franz"],
-        programs: &[("go", "golang-go")],
+        languages: &["go"],
+        programs: &[],
         pins: &[
             "go/go.mod",
             "go/go.sum",
@@ -90,7 +98,8 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["kafkajs"],
-        programs: &[("node", "nodejs"), ("npm", "npm")],
+        languages: &["node"],
+        programs: &[],
         pins: &[
             "node/package.json",
             "node/package-lock.json",
@@ -105,7 +114,8 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["healthy-spring"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &[
             "../../../docs/examples/check/spring/pom.xml",
             "healthy/spring",
@@ -116,28 +126,32 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["healthy-nest"],
-        programs: &[("node", "nodejs"), ("npm", "npm")],
+        languages: &["node"],
+        programs: &[],
         pins: &["healthy/nest"],
         install: "cp \"$DRIVERS\"/healthy/nest/* . && npm install --no-audit --no-fund --loglevel=error",
     },
     // kafka-python 3 cannot be installed beside version 2.
     ClientPackage {
         names: &["remedies-python"],
-        programs: &[("python3", "python3 python3-venv")],
+        languages: &["python"],
+        programs: &[],
         pins: &["remedies/requirements.txt"],
-        install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
+        install: "python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r \"$DRIVERS/remedies/requirements.txt\"",
     },
     // The module of the Go drivers, with an older sarama.
     ClientPackage {
         names: &["sarama-1.45"],
-        programs: &[("go", "golang-go")],
+        languages: &["go"],
+        programs: &[],
         pins: &["go/go.mod", "go/go.sum"],
         install: "cp \"$DRIVERS\"/go/go.{mod,sum} . && go get github.com/IBM/sarama@v1.45.2",
     },
     // The serializers of `schemas.rs` are apart from the clients above, because they bring many more packages.
     ClientPackage {
         names: &["schemas-files"],
+        languages: &[],
         programs: &[("protoc", "protobuf-compiler")],
         pins: &[
             "schemas/files/customer.proto",
@@ -151,25 +165,28 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["formats"],
-        programs: &[("python3", "python3 python3-venv")],
+        languages: &["python"],
+        programs: &[],
         // The sample system and the table of writes are linted here, because this is where the linters are.
         pins: &["formats", "writes", "../../sample"],
         install: "cp \"$DRIVERS\"/{formats,writes}/* \"$ROOT\"/tests/sample/*.py . && \
-                  { python3 -m venv venv || { \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv; }; } && \
+                  python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r requirements.txt && \
                   venv/bin/ruff check *.py && venv/bin/ruff format --check *.py && \
                   venv/bin/mypy --strict --ignore-missing-imports *.py",
     },
     ClientPackage {
         names: &["schemas-python"],
-        programs: &[("python3", "python3 python3-venv")],
+        languages: &["python"],
+        programs: &[],
         pins: &["schemas/python/requirements.txt"],
-        install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
+        install: "python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r \"$DRIVERS/schemas/python/requirements.txt\"",
     },
     ClientPackage {
         names: &["schemas-franz", "schemas-go"],
-        programs: &[("go", "golang-go"), ("gcc", "build-essential")],
+        languages: &["go"],
+        programs: &[("gcc", "build-essential")],
         pins: &[
             "schemas/go/go.mod",
             "schemas/go/go.sum",
@@ -181,7 +198,8 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["schemas-node"],
-        programs: &[("node", "nodejs"), ("npm", "npm")],
+        languages: &["node"],
+        programs: &[],
         pins: &[
             "schemas/node/package.json",
             "schemas/node/package-lock.json",
@@ -191,7 +209,8 @@ const CLIENTS: &[ClientPackage] = &[
     },
     ClientPackage {
         names: &["schemas-avro"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &["schemas/avro/pom.xml", "schemas/avro/Verdicts.java"],
         install: "cp \"$DRIVERS/schemas/avro/pom.xml\" . && \
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs && \
@@ -200,27 +219,31 @@ const CLIENTS: &[ClientPackage] = &[
     // The projects of docs/examples: what they depend on. `examples.rs` copies the projects themselves.
     ClientPackage {
         names: &["example-junit"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &["../../../docs/examples/junit/pom.xml"],
         install: "cp \"$ROOT/docs/examples/junit/pom.xml\" . && mvn -q -B dependency:resolve",
     },
     ClientPackage {
         names: &["example-pytest"],
-        programs: &[("python3", "python3 python3-venv")],
+        languages: &["python"],
+        programs: &[],
         pins: &["../../../docs/examples/pytest/requirements.txt"],
-        install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
+        install: "python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r \"$ROOT/docs/examples/pytest/requirements.txt\"",
     },
     ClientPackage {
         names: &["example-node"],
-        programs: &[("node", "nodejs"), ("npm", "npm")],
+        languages: &["node"],
+        programs: &[],
         pins: &["../../../docs/examples/node/package.json"],
         install: "cp \"$ROOT/docs/examples/node/package.json\" . && \
                   npm install --no-audit --no-fund --loglevel=error",
     },
     ClientPackage {
         names: &["example-go"],
-        programs: &[("go", "golang-go")],
+        languages: &["go"],
+        programs: &[],
         pins: &[
             "../../../docs/examples/go/go.mod",
             "../../../docs/examples/go/go.sum",
@@ -230,37 +253,42 @@ const CLIENTS: &[ClientPackage] = &[
     // The programs of docs/examples/check, built as its README says, so that `check.rs` can run the same commands.
     ClientPackage {
         names: &["check-python"],
-        programs: &[("python3", "python3 python3-venv")],
+        languages: &["python"],
+        programs: &[],
         pins: &["../../../docs/examples/check/python"],
         install: "cp \"$ROOT\"/docs/examples/check/python/{*.py,requirements.txt} . && \
-                  { python3 -m venv venv || { \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv; }; } && \
+                  python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r requirements.txt && \
                   venv/bin/ruff check *.py && venv/bin/ruff format --check *.py && venv/bin/mypy --strict *.py",
     },
     ClientPackage {
         names: &["check-java"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &["../../../docs/examples/check/java"],
         install: "cp -r \"$ROOT\"/docs/examples/check/java/{pom.xml,src} . && \
                   mvn -q -B compile dependency:copy-dependencies",
     },
     ClientPackage {
         names: &["check-spring"],
-        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        languages: &["java"],
+        programs: &[],
         pins: &["../../../docs/examples/check/spring"],
         install: "cp -r \"$ROOT\"/docs/examples/check/spring/{pom.xml,src} . && \
                   mvn -q -B compile dependency:copy-dependencies",
     },
     ClientPackage {
         names: &["check-go"],
-        programs: &[("go", "golang-go")],
+        languages: &["go"],
+        programs: &[],
         pins: &["../../../docs/examples/check/go"],
         install: "to=$PWD && cd \"$ROOT/docs/examples/check/go\" && ! gofmt -l . | grep . && \
                   go vet ./... && go build -mod=readonly -buildvcs=false -o \"$to/bin/\" ./...",
     },
     ClientPackage {
         names: &["check-node"],
-        programs: &[("node", "nodejs"), ("npm", "npm")],
+        languages: &["node"],
+        programs: &[],
         pins: &["../../../docs/examples/check/node"],
         install: "cp \"$ROOT\"/docs/examples/check/node/{*.js,package.json} . && \
                   npm install --no-audit --no-fund --loglevel=error",
@@ -531,6 +559,8 @@ fn installed(client: &ClientPackage) -> PathBuf {
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).unwrap();
     eprintln!("installing {}", client.names.join(", "));
+    let mut languages = Command::new(root().join(".ci/languages"));
+    run(languages.args(client.languages), ".ci/languages");
     let mut shell = Command::new("bash");
     shell.args(["-c", client.install]).current_dir(&home);
     shell.env("DRIVERS", drivers()).env("ROOT", root());
