@@ -3,17 +3,16 @@
   <groupId>klar</groupId>
   <artifactId>connect</artifactId>
   <version>1</version>
-  <!-- Of the file connectors there is no 4.4.0, and Connect's versions do not mix. -->
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-runtime</artifactId>
-      <version>4.3.0</version>
+      <version>4.4.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
-      <version>4.3.0</version>
+      <version>4.4.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
