@@ -488,7 +488,6 @@ fn a_lesson_file_of_cfde7d26_runs_to_its_end() {
         assert!(!run.text(&step.answer).contains('{'));
         run.next_step();
     }
-    // The lesson would remove its topic with the next `advance`.
     let records = cluster.records("cafe").unwrap();
     let mut orders: Vec<_> = records.iter().map(|record| record.value_text()).collect();
     orders.sort_unstable();

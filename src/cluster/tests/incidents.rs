@@ -1,5 +1,5 @@
-//! Runs every incident on three real brokers: it begins unsolved, wrong repairs are refused with their reasons, the
-//! right repair then solves it, and leaving removes everything.
+//! Runs every incident on three real brokers: it begins unsolved, wrong repairs are refused with their reasons, and
+//! the right repair then solves it.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use klar_model::{
 use klar_source::SnapshotSource;
 use klar_testing::{TIMEOUT, eventually_ok};
 
-use crate::lessons::{config_for, leave, read, until};
+use crate::lessons::{config_for, read, until};
 
 pub(crate) const TESTED: [&str; 7] = [
     "22-no-welcome",
@@ -28,7 +28,6 @@ pub(crate) const TESTED: [&str; 7] = [
 struct IncidentFixture {
     cluster: Cluster,
     source: LiveSource,
-    first: Arc<ClusterSnapshot>,
     run: LessonRun,
 }
 
@@ -39,15 +38,13 @@ impl IncidentFixture {
             .unwrap()
             .with_time_limit(TIMEOUT);
         let source = LiveSource::new(cluster.link.clone());
-        let first = source.latest();
-        let mut run = LessonRun::begin(lesson, &first);
+        let mut run = LessonRun::begin(lesson, &source.latest());
         until(&source, &mut run, |run, _| {
             run.phase() == LessonPhase::Asking
         });
         let mut incident = IncidentFixture {
             cluster,
             source,
-            first,
             run,
         };
         incident.unsolved_until(|_| true);
@@ -181,11 +178,10 @@ impl IncidentFixture {
             run.name_cause(0, evidence);
             assert_eq!(run.phase(), LessonPhase::Answered);
         }
-        self.leave();
+        self.close();
     }
 
-    fn leave(mut self) {
-        leave(&self.source, &mut self.run, &self.first);
+    fn close(self) {
         self.source.send(Command::Stop);
         self.cluster.wait();
     }
@@ -202,7 +198,7 @@ fn a_consumer_that_gets_nothing() {
             .any(|one| one.state.is_alive() && one.partition_count == 1)
     });
     incident.reset_offset("welcome", 0);
-    // The learner starts this consumer, and leaving must stop it all the same.
+    // A consumer that the learner starts counts too.
     let plan = now.consumers[0].plan.clone();
     incident.send(Command::StartConsumer { plan, members: 1 });
     incident.expect_solved("at offset 6");
@@ -257,36 +253,6 @@ fn a_client_id_prefix_is_checked_and_distinguishes_consumers() {
 }
 
 #[test]
-fn leaving_waits_for_a_consumer_that_is_still_stopping() {
-    let mut incident = IncidentFixture::begin("22-no-welcome");
-    let now = incident.unsolved_until(|now| !now.group("welcome").unwrap().members.is_empty());
-    // A copy of the run sees everything removed, except for the group and its member.
-    let mut now = ClusterSnapshot::clone(&now);
-    now.made.clear();
-    now.consumers[0].state = klar_model::ConsumerState::Stopping;
-    let mut run = incident.run.clone();
-    run.leave();
-    run.advance(&Arc::new(now), &mut |command| panic!("{command:?}"));
-    assert_eq!(run.phase(), LessonPhase::Leaving);
-    incident.leave();
-}
-
-#[test]
-fn a_run_starts_from_a_snapshot_that_still_lists_the_last_runs_topic() {
-    let mut incident = IncidentFixture::begin("28-no-wages");
-    let old_topics = incident.source.latest().topics.clone();
-    leave(&incident.source, &mut incident.run, &incident.first);
-
-    let mut stale = ClusterSnapshot::clone(&incident.source.latest());
-    stale.topics = old_topics;
-    incident.run = LessonRun::begin(Arc::clone(incident.run.lesson()), &Arc::new(stale));
-    until(&incident.source, &mut incident.run, |run, _| {
-        run.phase() == LessonPhase::Asking
-    });
-    incident.leave();
-}
-
-#[test]
 fn deleting_the_data_is_no_repair() {
     let name = || "signups".to_owned();
     for command in [
@@ -299,7 +265,7 @@ fn deleting_the_data_is_no_repair() {
         let mut incident = IncidentFixture::begin("22-no-welcome");
         incident.send(command);
         incident.expect_refusal("were deleted");
-        incident.leave();
+        incident.close();
     }
 }
 
@@ -371,7 +337,7 @@ fn duplicates_do_not_hide_skipped_records() {
     incident.reset_offset("thumbnails", 4_000);
     incident.expect_refusal("skipped photos");
     assert_eq!(see_duplicates(&incident.source), incident.run.refusal());
-    incident.leave();
+    incident.close();
 }
 
 #[test]
@@ -402,7 +368,7 @@ fn records_of_consumers_that_are_no_longer_listed_are_not_skipped() {
     now.consumers.clear();
     run.advance(&Arc::new(now), &mut |_| None);
     assert_eq!((run.phase(), run.refusal()), (LessonPhase::Asking, None));
-    incident.leave();
+    incident.close();
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Runs every lesson from its first step to its last on three real brokers: each right guess is what really happens,
-//! each task can be done but not by a wrong attempt, and nothing is left behind, even if the user leaves in the middle.
+//! and each task can be done, but not by a wrong attempt.
 //!
 //! Lessons are read when the test runs, so a changed file can be tried with the test's existing executable.
 
@@ -10,12 +10,9 @@ use std::time::Instant;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
-use klar_model::{
-    AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
-    Durability, InjectionRule, PaceSnapshot,
-};
+use klar_model::{ClusterSnapshot, Command, Durability, SnapshotFocus};
 use klar_source::SnapshotSource;
-use klar_testing::{eventually_ok, steady_settings};
+use klar_testing::{eventually, eventually_ok, steady_settings};
 
 use crate::lesson_answers::{self as answers, CompletedStep};
 use crate::lesson_tasks::LearnerAction::{self, Send};
@@ -88,49 +85,6 @@ fn the_example_of_the_manual() {
             assert_eq!(records, [3, 4][step.index()]);
         },
     );
-}
-
-/// The user leaves just after a consumer crashed, while its group still counts it as a member until its session
-/// expires.
-#[test]
-fn group_of_a_crashed_consumer_is_removed_on_leaving() {
-    let lesson = Arc::new(read("09-commits"));
-    let cluster = Cluster::start(config_for("09-commits")).unwrap();
-    let source = LiveSource::new(cluster.link.clone());
-    let first = source.latest();
-    let mut run = LessonRun::begin(lesson, &first);
-    until(&source, &mut run, |run, _| {
-        run.phase() == LessonPhase::Asking
-    });
-    run.guess(0);
-    until(&source, &mut run, |_, now| {
-        let mut crashed = now.consumers.iter();
-        crashed.any(|consumer| consumer.state == ConsumerState::Crashed)
-    });
-    leave(&source, &mut run, &first);
-    source.send(Command::Stop);
-    cluster.wait();
-}
-
-#[test]
-fn leaving_removes_the_lessons_injection_rules_and_no_others() {
-    let cluster = Cluster::start(config_for("19-idempotence")).unwrap();
-    let source = LiveSource::new(cluster.link.clone());
-    let mut run = LessonRun::begin(Arc::new(read("19-idempotence")), &source.latest());
-    let mut expected = ClusterSnapshot::clone(&source.latest());
-    until(&source, &mut run, |run, _| {
-        run.phase() == LessonPhase::Asking
-    });
-    // The user's rule is added during the lesson, and even selects its topic.
-    let rule = InjectionRule::disconnect().api("Fetch").topic("tickets");
-    source.send(Command::Inject(Box::new(rule))).unwrap();
-    let now = until(&source, &mut run, |_, now| now.injections.len() == 1);
-    expected.injections.clone_from(&now.injections);
-    run.guess(0);
-    until(&source, &mut run, |_, now| now.injections.len() == 2);
-    leave(&source, &mut run, &expected);
-    source.send(Command::Stop);
-    cluster.wait();
 }
 
 #[test]
@@ -250,90 +204,26 @@ pub(crate) fn until(
     })
 }
 
-/// The state of a cluster that a lesson must restore.
-#[derive(Debug, PartialEq)]
-struct BaselineState {
-    brokers: Vec<(i32, BrokerState)>,
-    topics: Vec<String>,
-    groups: Vec<String>,
-    share_groups: Vec<String>,
-    own_clients: usize,
-    links: usize,
-    injections: Vec<u64>,
-    pace: PaceSnapshot,
-    authorizer: Option<AuthorizerSettings>,
-    acls: Vec<AclBinding>,
-}
-
-fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
-    let brokers = snapshot.brokers.iter();
-    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
-    let producers = snapshot.producers.iter().filter(|one| one.running);
-    let consumers = snapshot.consumers.iter().filter(|one| one.state.is_alive());
-    let share_consumers = snapshot.share_consumers.iter();
-    let share_consumers = share_consumers.filter(|one| one.state.is_alive());
-    let share_groups = snapshot.share_groups.iter();
-    BaselineState {
-        brokers: brokers.map(|one| (one.id.0, one.state.clone())).collect(),
-        topics: topics.map(|topic| topic.name.clone()).collect(),
-        groups: snapshot
-            .groups
-            .iter()
-            .map(|one| one.group.clone())
-            .collect(),
-        share_groups: share_groups.map(|one| one.group.clone()).collect(),
-        own_clients: producers.count() + consumers.count() + share_consumers.count(),
-        authorizer: snapshot.security.authorizer.clone(),
-        acls: snapshot.security.acls.to_vec(),
-        links: snapshot.links.len(),
-        injections: snapshot.injections.iter().map(|one| one.id).collect(),
-        pace: PaceSnapshot {
-            behind_ms: 0,
-            ahead_ms: 0,
-            held: Vec::new(),
-            earlier: Vec::new(),
-            ..snapshot.pace.clone()
-        },
-    }
-}
-
-/// Leaves the lesson, and checks that the cluster is as it was before.
-pub(crate) fn leave(source: &LiveSource, run: &mut LessonRun, first: &ClusterSnapshot) {
-    run.leave();
-    until(source, run, |run, _| run.phase() == LessonPhase::Left);
-    let was = baseline(first);
-    eventually_ok("the cluster is as it was", || {
-        let is = baseline(&source.latest());
-        (is == was)
-            .then_some(())
-            .ok_or_else(|| format!("{is:#?}, not {was:#?}"))
-    });
-}
-
 fn run_lesson(file: &str, task: &[LearnerAction], check: AnswerCheck) {
     run_lesson_on(config_for(file), file, task, check);
 }
 
 fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], check: AnswerCheck) {
     let cluster = Cluster::start(config).unwrap();
-    let authorizer = cluster.snapshot().unwrap().security.authorizer.clone();
     let source = LiveSource::new(cluster.link.clone());
     let lesson = Arc::new(read(file));
-    // The first published snapshot may be older than the brokers' reports. A lesson must cope with that.
-    let published = source.latest();
-    let mut first = ClusterSnapshot::clone(&published);
-    Arc::make_mut(&mut first.security).authorizer = authorizer;
     println!("\n# {}", lesson.title);
     let is_asking = |run: &LessonRun, _: &ClusterSnapshot| run.phase() == LessonPhase::Asking;
 
-    // Leaves while the first action is in progress.
-    let mut run = LessonRun::begin(Arc::clone(&lesson), &published);
-    until(&source, &mut run, is_asking);
-    run.guess(0);
-    run.advance(&source.latest(), &mut |command| source.send(command));
-    leave(&source, &mut run, &first);
+    // The window, too, waits for the brokers. A new focus makes even a quiet cluster publish a snapshot.
+    source.set_focus(SnapshotFocus::default());
+    let first = eventually("the brokers are in use", || {
+        let now = source.latest();
+        let are_in_use = now.brokers.iter().all(|broker| broker.is_in_use());
+        are_in_use.then_some(now)
+    });
 
-    let mut run = LessonRun::begin(Arc::clone(&lesson), &source.latest());
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &first);
     for step in &lesson.steps {
         until(&source, &mut run, is_asking);
         println!("{}{}", run.text(&step.question), run.text(&step.task));
@@ -362,7 +252,6 @@ fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], chec
         });
         run.next_step();
     }
-    leave(&source, &mut run, &first);
     source.send(Command::Stop);
     cluster.wait();
 }

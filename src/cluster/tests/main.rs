@@ -18,7 +18,6 @@ mod key_formats;
 mod lesson_answers;
 mod lesson_tasks;
 mod lessons;
-mod lessons_abandoned;
 mod live_switch;
 mod read_budget;
 mod record_labels;

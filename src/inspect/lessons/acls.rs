@@ -1,4 +1,4 @@
-//! A lesson's use of ACLs. It turns the authorizer on if it is off, has ACLs only on the stage's topic, and undoes both.
+//! A lesson's use of ACLs. It turns the authorizer on if it is off, and has ACLs only on the stage's topic.
 //!
 //! The authorizer that it turns on allows everybody to use a resource without ACLs, so other clients notice nothing. The
 //! settings of an authorizer that is already on are never changed.
@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_model::{
-    AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
-    ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind,
-    ReadFrom, SecurityCommand, StartConsumersRequest, check_client_id_prefix,
+    AclAction, AclBinding, AclOperation, AclResourceType, AuthorizerSettings, ClusterSnapshot,
+    Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind, ReadFrom,
+    SecurityCommand, StartConsumersRequest, check_client_id_prefix,
 };
 
 use super::file::{Lesson, LessonAcl, LessonAction, LessonRecord, LessonStep};
@@ -36,19 +36,6 @@ impl Lesson {
     pub fn needs_authorizer(&self) -> bool {
         self.actions()
             .any(|action| action.user().is_some() || matches!(action, LessonAction::CreateAcl(_)))
-    }
-
-    /// The ACLs that name exactly the stage's topic, whoever created them. A practice cluster starts without ACLs,
-    /// so they are all the lesson's or the learner's.
-    pub fn existing_acls<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a AclBinding> {
-        let topic = &self.stage.topic;
-        let mut acls = snapshot
-            .security
-            .acls_of_resource(AclResourceType::Topic, topic);
-        acls.retain(|acl| {
-            acl.pattern_type == AclPatternType::Literal && acl.resource_name == *topic
-        });
-        acls
     }
 
     fn binding(&self, acl: &LessonAcl) -> AclBinding {
@@ -88,18 +75,12 @@ enum AclStep {
     EnableAuthorizer,
     StartReader,
     StopReader,
-    DeleteAll,
-    DisableAuthorizer,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct LessonAcls {
-    /// It has asked to turn the authorizer on, and the cluster has confirmed that. Snapshots may show it later.
-    has_enabled_authorizer: bool,
+    /// The cluster has confirmed that the authorizer is on. Snapshots may show it later.
     is_authorizer_confirmed: bool,
-    /// The ACLs that it has asked for and not deleted. Snapshots may not show them yet.
-    created: BTreeSet<AclBinding>,
-    has_deleted_all: bool,
     in_flight: Option<AclStep>,
     /// The id of the consumer with which a user tries to read.
     reader: Option<u64>,
@@ -129,8 +110,7 @@ impl LessonAcls {
             && lesson.needs_authorizer()
         {
             self.in_flight = Some(AclStep::EnableAuthorizer);
-            self.has_enabled_authorizer = true;
-            return Some(set_authorizer(Some(permissive_authorizer())));
+            return Some(enable_authorizer());
         }
         match (action, self.reader) {
             (LessonAction::Read { user }, None) => {
@@ -145,15 +125,14 @@ impl LessonAcls {
 
     pub fn create(&mut self, lesson: &Lesson, acl: &LessonAcl) -> Command {
         self.attempts.clear();
-        self.created.insert(lesson.binding(acl));
         let acls = vec![lesson.binding(acl)];
         Command::Security(Box::new(SecurityCommand::CreateAcls { acls }))
     }
 
     pub fn delete(&mut self, lesson: &Lesson, acl: &LessonAcl) -> Command {
         self.attempts.clear();
-        self.created.remove(&lesson.binding(acl));
-        delete_acls(vec![lesson.binding(acl)])
+        let acls = vec![lesson.binding(acl)];
+        Command::Security(Box::new(SecurityCommand::DeleteAcls { acls }))
     }
 
     /// Makes the command that sends a record run as the record's user, if it has one.
@@ -217,58 +196,18 @@ impl LessonAcls {
             }
             Some(AclStep::EnableAuthorizer) => self.is_authorizer_confirmed = is_allowed,
             Some(AclStep::StopReader) => self.reader = None,
-            Some(AclStep::DeleteAll) => self.has_deleted_all = true,
-            Some(AclStep::DisableAuthorizer) => self.has_enabled_authorizer = false,
             Some(AclStep::Send(_)) | None => {}
         }
         false
     }
-
-    /// The next command that restores the ACLs and the authorizer of `first`.
-    pub fn next_restore_command(
-        &mut self,
-        lesson: &Lesson,
-        first: &ClusterSnapshot,
-        now: &ClusterSnapshot,
-    ) -> Option<Command> {
-        if let Some(stop) = self.stop_reader() {
-            return Some(stop);
-        }
-        if lesson.needs_authorizer() && !self.has_deleted_all {
-            let mut acls = self.created.clone();
-            acls.extend(lesson.existing_acls(now).into_iter().cloned());
-            acls.retain(|acl| !first.security.acls.contains(acl));
-            if !acls.is_empty() {
-                self.in_flight = Some(AclStep::DeleteAll);
-                return Some(delete_acls(acls.into_iter().collect()));
-            }
-        }
-        // The learner may have given the authorizer other settings meanwhile.
-        let is_unchanged = now
-            .security
-            .authorizer
-            .as_ref()
-            .is_none_or(|now| *now == permissive_authorizer());
-        (self.has_enabled_authorizer && is_unchanged).then(|| {
-            self.in_flight = Some(AclStep::DisableAuthorizer);
-            set_authorizer(None)
-        })
-    }
 }
 
-fn permissive_authorizer() -> AuthorizerSettings {
-    AuthorizerSettings {
+fn enable_authorizer() -> Command {
+    let settings = Some(AuthorizerSettings {
         super_users: Vec::new(),
         allows_everyone_if_no_acl: true,
-    }
-}
-
-fn set_authorizer(settings: Option<AuthorizerSettings>) -> Command {
+    });
     Command::Security(Box::new(SecurityCommand::SetAuthorizer { settings }))
-}
-
-fn delete_acls(acls: Vec<AclBinding>) -> Command {
-    Command::Security(Box::new(SecurityCommand::DeleteAcls { acls }))
 }
 
 /// The consumer has no group, so that only the topic's ACLs decide.

@@ -19,7 +19,7 @@ pub fn is_led_by_preferred(partition: &PartitionSnapshot) -> bool {
 pub fn return_leaders(
     first: &ClusterSnapshot,
     now: &ClusterSnapshot,
-    is_due: impl Fn(&NamedPartition, BrokerId) -> bool,
+    is_due: impl Fn(&NamedPartition) -> bool,
     may_wait: bool,
 ) -> Option<NextStep> {
     let (mut election, mut are_all_displaced) = (None, true);
@@ -38,7 +38,7 @@ pub fn return_leaders(
                 .filter(|was| is_led_by_preferred(was))
                 .and_then(|was| was.leader);
             let displaced = leader.filter(|id| {
-                is_due(&(topic.name.clone(), is.index), *id) && preferred_leader(is) == Some(*id)
+                is_due(&(topic.name.clone(), is.index)) && preferred_leader(is) == Some(*id)
             });
             let Some(broker) = displaced.and_then(|id| now.broker(id)) else {
                 are_all_displaced = false;

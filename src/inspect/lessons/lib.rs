@@ -1,16 +1,17 @@
-//! Lessons: guided experiments on the running cluster. A step asks for a guess, tries it and explains what happened; the
+//! Lessons: guided experiments on a practice cluster. A step asks for a guess, tries it and explains what happened; the
 //! last step is a task that the learner does by hand.
 //!
 //! A lesson is a file with its texts, its actions, the conditions it waits for and what is on its stage. The built-in
 //! ones are in `src/inspect/lessons/files/`. A [`LessonRun`] takes a user through one. It reads snapshots and returns
-//! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time. It sends
-//! only commands that it can undo, and undoes them when the user leaves.
+//! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time. It undoes
+//! nothing, because its cluster is discarded. Only a [`WhatIfRun`] works in the user's cluster, and puts it back.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod acls;
 mod application;
 mod application_output;
+mod changes;
 mod facts;
 mod file;
 mod find;

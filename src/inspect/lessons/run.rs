@@ -1,7 +1,7 @@
 //! One user's run through a lesson.
 //!
 //! The caller passes in each new snapshot with a way to send commands ([`LessonRun::advance`]). A failure stays until the
-//! user retries or leaves.
+//! user retries. A run has no end: its owner drops it together with its practice cluster.
 
 mod clients;
 mod faults;
@@ -23,10 +23,8 @@ use super::acls::{AccessAttempt, LessonAcls};
 use super::facts::{LessonFact, LessonFacts};
 use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
 use super::producers::produce_command;
-use super::restore::{ClusterChanges, check_own_client, remove_leftover_group};
-use super::runner::{ActionRunner, CommandPurpose, NextStep, RetryLimits, SendCommand};
+use super::runner::{ActionRunner, CommandPurpose, SendCommand};
 use super::schemas::LessonSchemas;
-use super::stage::StageLayout;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LessonPhase {
@@ -37,10 +35,6 @@ pub enum LessonPhase {
     /// The step's actions are running or have not taken effect yet.
     Acting,
     Answered,
-    /// The lesson's changes are being undone.
-    Leaving,
-    /// Nothing of it is left.
-    Left,
 }
 
 /// A user's progress through a lesson.
@@ -56,25 +50,10 @@ pub struct LessonRun {
     schemas: LessonSchemas,
     acls: LessonAcls,
     incident: IncidentProgress,
-    /// Whether to start over once everything is undone.
-    restart: bool,
-    /// How many times removing the lesson's resources was attempted.
-    removals: u32,
-    /// The number of undo commands sent. It is limited, so that a change that cannot be undone does not block the user.
-    undo_commands: usize,
 }
 
 /// The most actions that the learner's clicks can queue.
 const MAX_QUEUED_ACTIONS: usize = 16;
-/// Each injection rule of the lesson allows one more.
-const MAX_UNDO_COMMANDS: usize = 40;
-/// A cluster without clients publishes no snapshot that could end an interval.
-const UNDO_RETRIES: RetryLimits = RetryLimits {
-    interval_us: 0,
-    max_attempts: MAX_UNDO_COMMANDS as u32,
-};
-/// Removal is attempted several times, because brokers may have only just restarted.
-const MAX_REMOVAL_ATTEMPTS: u32 = 3;
 
 impl LessonRun {
     /// Begins a lesson on the cluster that the snapshot shows.
@@ -84,11 +63,7 @@ impl LessonRun {
             LessonAction::Until(vec![lesson.start_records_are_visible()]),
         ]);
         pending_actions.extend(lesson.steps[0].prepare.iter().cloned());
-        let changes = match lesson.stage.layout {
-            StageLayout::Cluster | StageLayout::Views => ClusterChanges::with_fault_buttons(),
-            _ => ClusterChanges::default(),
-        };
-        let mut runner = ActionRunner::new(snapshot, changes);
+        let mut runner = ActionRunner::new(snapshot);
         runner.pending_actions = pending_actions;
 
         LessonRun {
@@ -101,9 +76,6 @@ impl LessonRun {
             runner,
             schemas: LessonSchemas::default(),
             acls: LessonAcls::default(),
-            restart: false,
-            removals: 0,
-            undo_commands: 0,
         }
     }
 
@@ -260,14 +232,12 @@ impl LessonRun {
         }
     }
 
-    /// Goes to the next step once this one is answered; a task may also be skipped. After the last step the lesson is
-    /// left.
+    /// Goes to the next step once this one is answered; a task may also be skipped. The last step stays.
     pub fn next_step(&mut self) {
         if self.phase != LessonPhase::Answered && !self.is_hands_on() {
             return;
         }
         if self.step_index + 1 == self.lesson.steps.len() {
-            self.leave();
             return;
         }
         self.step_index += 1;
@@ -287,26 +257,6 @@ impl LessonRun {
     /// Retries the action that failed.
     pub fn try_again(&mut self) {
         self.runner.failure = None;
-    }
-
-    /// Starts undoing the lesson's changes, in any phase.
-    pub fn leave(&mut self) {
-        self.restart = false;
-        if self.phase != LessonPhase::Left {
-            self.phase = LessonPhase::Leaving;
-            self.runner.cancel_actions();
-        }
-    }
-
-    /// Whether the lesson starts again once it is left.
-    pub fn will_start_over(&self) -> bool {
-        self.restart
-    }
-
-    /// Undoes everything and starts the lesson again.
-    pub fn start_over(&mut self) {
-        self.leave();
-        self.restart = true;
     }
 
     /// Processes a snapshot and takes the next action.
@@ -343,8 +293,6 @@ impl LessonRun {
                 .push_back(LessonAction::Run(pause));
         }
         match self.phase {
-            LessonPhase::Leaving => self.undo_next(send),
-            LessonPhase::Left => {}
             _ if !self.runner.pending_actions.is_empty() => self.do_next(send),
             LessonPhase::Asking if self.incident.is_repaired => {}
             LessonPhase::Asking if self.step().is_task() => self.check_result(),
@@ -396,7 +344,7 @@ impl LessonRun {
             .acls
             .prerequisite(&self.lesson, &action, &self.runner.latest);
         if prerequisite.is_none() && action.uses_registry() {
-            prerequisite = self.schemas.prerequisite(&self.lesson, &self.runner.latest);
+            prerequisite = LessonSchemas::prerequisite(&self.runner.latest);
         }
         if let Some(command) = prerequisite {
             self.runner
@@ -417,7 +365,7 @@ impl LessonRun {
         }
     }
 
-    /// The command that performs an action, noted for undoing; `None` while the action has to wait.
+    /// The command that performs an action; `None` while the action has to wait.
     fn command_for(&mut self, action: LessonAction) -> Result<Option<Command>, String> {
         let command = match action {
             LessonAction::Until(_) | LessonAction::StopConsumers(_) => return Ok(None),
@@ -453,89 +401,12 @@ impl LessonRun {
             LessonAction::Run(command) | LessonAction::Repeat { run: command, .. } => {
                 let command = self.runner.facts.fill_command(&command);
                 let command = command.map_err(|error| error.to_string())?;
-                check_own_client(&command, &self.runner.first)?;
                 self.runner.changes.record(&command)?;
                 self.runner.own_faults.record(&command, &self.runner.latest);
                 command
             }
         };
         Ok(Some(command))
-    }
-
-    /// Sends the next undo command.
-    fn undo_next(&mut self, send: SendCommand<'_>) {
-        if self.undo_commands >= MAX_UNDO_COMMANDS + self.runner.changes.injection_count() {
-            return self.end();
-        }
-
-        let step = (self.runner.end_faults())
-            .or_else(|| self.remove_resources())
-            .or_else(|| {
-                self.runner
-                    .remove_brokers(&self.lesson.names, &self.runner.first)
-            })
-            .or_else(|| {
-                remove_leftover_group(&self.lesson.names, &self.runner.first, &self.runner.latest)
-            })
-            .or_else(|| self.runner.return_leaders());
-        let Some(step) = step else {
-            return self.end();
-        };
-
-        let removes = matches!(step.command, Some(Command::RemoveMade { .. }));
-        // The user's partitions may be many, and each gets one election at most.
-        let elects = matches!(step.command, Some(Command::ElectLeader { .. }));
-        match self.runner.take_step(step, UNDO_RETRIES, send) {
-            Ok(is_sent) => {
-                self.undo_commands += usize::from(is_sent && !elects);
-                self.removals += u32::from(is_sent && removes);
-            }
-            // What is left goes with the practice cluster.
-            Err(_) => self.end(),
-        }
-    }
-
-    fn remove_resources(&mut self) -> Option<NextStep> {
-        if self.runner.latest.pace.paused && self.has_resources() {
-            return Some(NextStep::wait("waiting for time to run"));
-        }
-
-        let can_remove = self.removals < MAX_REMOVAL_ATTEMPTS && self.has_resources();
-        let name = self.lesson.start_file_name();
-        // Clients stop first, so that a denied one does not get through once the ACLs are gone.
-        let command = (self.stop_learners_client())
-            .or_else(|| {
-                self.acls.next_restore_command(
-                    &self.lesson,
-                    &self.runner.first,
-                    &self.runner.latest,
-                )
-            })
-            .or_else(|| can_remove.then_some(Command::RemoveMade { name }))
-            .or_else(|| {
-                self.schemas.next_restore_command(
-                    &self.lesson,
-                    &self.runner.first,
-                    &self.runner.latest,
-                )
-            })?;
-        Some(NextStep::send(
-            "removing what the lesson has created",
-            command,
-        ))
-    }
-
-    /// Whether anything that the lesson created still exists.
-    fn has_resources(&self) -> bool {
-        let name = self.lesson.start_file_name();
-        self.runner.latest.made.iter().any(|made| made.name == name)
-    }
-
-    fn end(&mut self) {
-        self.phase = LessonPhase::Left;
-        if self.restart {
-            *self = LessonRun::begin(Arc::clone(&self.lesson), &self.runner.latest);
-        }
     }
 }
 

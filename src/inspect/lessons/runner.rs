@@ -1,4 +1,4 @@
-//! Runs the actions of a lesson or of a *What if…* question, and restores the cluster afterwards.
+//! Runs the actions of a lesson or of a *What if…* question, and restores the cluster after a question.
 //!
 //! The owner passes in each new snapshot. One command is in flight at a time. Actions run once, in order, and stop at a
 //! failure. Restoring compares the newest snapshot with the first, so it works from any moment.
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, CommandId, CommandOutcome, Failure, NamedPartition};
 
+use crate::changes::ClusterChanges;
 use crate::facts::{LessonFact, LessonFacts};
 use crate::file::LessonAction;
 use crate::leaders::return_leaders;
@@ -16,7 +17,7 @@ use crate::metric::LessonProbe;
 use crate::own_faults::OwnFaults;
 use crate::probes::SnapshotPair;
 use crate::processed::ProcessedOffsets;
-use crate::restore::ClusterChanges;
+use crate::restore::{is_settling, next_restore_command};
 
 /// How long after the last command a restarted broker may take to catch up, before its partitions stay where they are.
 const CATCH_UP_TIMEOUT_MS: i64 = 30_000;
@@ -78,7 +79,7 @@ struct LastCommand {
 
 #[derive(Debug, Clone)]
 pub struct ActionRunner {
-    /// The cluster to restore. Conditions count what is new from `before` to `latest`.
+    /// The cluster at the beginning. Conditions count what is new from `before` to `latest`.
     pub first: Arc<ClusterSnapshot>,
     pub before: Arc<ClusterSnapshot>,
     pub latest: Arc<ClusterSnapshot>,
@@ -95,19 +96,15 @@ pub struct ActionRunner {
 }
 
 impl ActionRunner {
-    pub fn new(snapshot: &Arc<ClusterSnapshot>, changes: ClusterChanges) -> ActionRunner {
-        // Nothing gets going until time runs, so that is the state to restore.
-        let mut first = ClusterSnapshot::clone(snapshot);
-        first.pace.paused = false;
-
+    pub fn new(snapshot: &Arc<ClusterSnapshot>) -> ActionRunner {
         ActionRunner {
-            first: Arc::new(first),
+            first: Arc::clone(snapshot),
             before: Arc::clone(snapshot),
             latest: Arc::clone(snapshot),
             pending_actions: VecDeque::new(),
             failure: None,
             facts: LessonFacts::default(),
-            changes,
+            changes: ClusterChanges::default(),
             own_faults: OwnFaults::default(),
             processed_offsets: ProcessedOffsets::default(),
             last_command: None,
@@ -231,11 +228,10 @@ impl ActionRunner {
         true
     }
 
-    /// Restores brokers, links and time. This comes first, because nothing else can be undone without them.
+    /// Restores brokers, links and replication. This comes first, because nothing else can be undone without them.
     pub fn end_faults(&self) -> Option<NextStep> {
-        let Some(command) = self.changes.next_restore_command(&self.first, &self.latest) else {
-            let is_settling = self.changes.is_settling(&self.latest);
-            return is_settling.then(|| NextStep::wait("waiting for the brokers"));
+        let Some(command) = next_restore_command(&self.first, &self.latest) else {
+            return is_settling(&self.latest).then(|| NextStep::wait("waiting for the brokers"));
         };
 
         let caption = match &command {
@@ -246,18 +242,6 @@ impl ActionRunner {
         Some(NextStep::send(caption, command))
     }
 
-    /// Removes the brokers that `kept` lacks, unless they have replicas of other topics than `own_topics`.
-    pub fn remove_brokers(
-        &self,
-        own_topics: &BTreeSet<String>,
-        kept: &ClusterSnapshot,
-    ) -> Option<NextStep> {
-        let command = self
-            .changes
-            .next_broker_removal(own_topics, kept, &self.latest)?;
-        Some(NextStep::send("removing the added brokers", command))
-    }
-
     /// Gives the brokers that have failed their partitions back.
     pub fn return_leaders(&self) -> Option<NextStep> {
         let deadline = self
@@ -265,9 +249,7 @@ impl ActionRunner {
             .as_ref()?
             .sent_at
             .plus_ms(CATCH_UP_TIMEOUT_MS);
-        let is_due = |partition: &NamedPartition, leader| {
-            self.changes.may_have_hit(leader) && !self.elected.contains(partition)
-        };
+        let is_due = |partition: &NamedPartition| !self.elected.contains(partition);
         return_leaders(
             &self.first,
             &self.latest,

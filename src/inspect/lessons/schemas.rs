@@ -1,15 +1,15 @@
-//! A lesson's use of the schema registry. It has one subject, turns the registry on if it is off, and undoes both.
+//! A lesson's use of the schema registry. It has one subject, and turns the registry on if it is off.
 
 use klar_model::{
     ClusterSnapshot, Command, CommandOutcome, FailureKind, RegistryCommand, RegistryStatus,
-    SCHEMAS_TOPIC, SchemaSource,
+    SchemaSource,
 };
 
 use super::file::Lesson;
 use super::probes::SnapshotPair;
 
 impl Lesson {
-    /// The subject of the lesson's schemas. Its prefix keeps it apart from the user's subjects.
+    /// The subject of the lesson's schemas.
     pub fn subject(&self) -> String {
         subject_of(&self.stage.topic)
     }
@@ -21,25 +21,18 @@ pub(super) fn subject_of(topic: &str) -> String {
 
 #[derive(Debug, Clone, Default)]
 pub struct LessonSchemas {
-    is_used: bool,
-    /// Whether the subject has no versions from an earlier run that klar could not finish.
-    is_subject_fresh: bool,
     last_registered: Option<SchemaSource>,
     was_refused: bool,
-    has_stopped_registry: bool,
 }
 
 impl LessonSchemas {
     /// The command that must succeed before the lesson can use its subject.
-    pub fn prerequisite(&mut self, lesson: &Lesson, now: &ClusterSnapshot) -> Option<Command> {
-        self.is_used = true;
+    pub fn prerequisite(now: &ClusterSnapshot) -> Option<Command> {
         let registry = now.registry.as_ref();
-        let Some(registry) = registry.filter(|registry| registry.status == RegistryStatus::Ready)
-        else {
-            return Some(Command::Registry(RegistryCommand::Start { port: None }));
-        };
-        self.is_subject_fresh |= registry.subject(&lesson.subject()).is_none();
-        (!self.is_subject_fresh).then(|| delete_subject(lesson))
+        if registry.is_some_and(|registry| registry.status == RegistryStatus::Ready) {
+            return None;
+        }
+        Some(Command::Registry(RegistryCommand::Start { port: None }))
     }
 
     pub fn register(&mut self, lesson: &Lesson, avro: &str) -> Command {
@@ -64,39 +57,6 @@ impl LessonSchemas {
     pub fn refused(&self) -> Option<&SchemaSource> {
         self.last_registered.as_ref().filter(|_| self.was_refused)
     }
-
-    /// The next command that restores the registry of `first`. Subjects that the user registered meanwhile are kept.
-    pub fn next_restore_command(
-        &mut self,
-        lesson: &Lesson,
-        first: &ClusterSnapshot,
-        now: &ClusterSnapshot,
-    ) -> Option<Command> {
-        let is_topic_new = first.topic(SCHEMAS_TOPIC).is_none();
-        let Some(registry) = now.registry.as_ref().filter(|_| self.is_used) else {
-            let is_left =
-                self.has_stopped_registry && is_topic_new && now.topic(SCHEMAS_TOPIC).is_some();
-            return is_left.then(|| Command::DeleteTopic {
-                name: SCHEMAS_TOPIC.to_owned(),
-                now: true,
-            });
-        };
-        if registry.subject(&lesson.subject()).is_some() {
-            return Some(delete_subject(lesson));
-        }
-        self.has_stopped_registry =
-            first.registry.is_none() && (!is_topic_new || registry.subjects.is_empty());
-        self.has_stopped_registry
-            .then_some(Command::Registry(RegistryCommand::Stop))
-    }
-}
-
-fn delete_subject(lesson: &Lesson) -> Command {
-    Command::Registry(RegistryCommand::Delete {
-        subject: lesson.subject(),
-        version: None,
-        permanent: true,
-    })
 }
 
 fn is_refusal(outcome: &CommandOutcome) -> bool {

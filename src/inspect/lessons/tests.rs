@@ -217,7 +217,7 @@ fn a_mistake_is_reported_with_its_line_and_cause() {
         (
             kill,
             r#"{ run = { command = "stop" } }"#,
-            "could not undo it",
+            "cannot run `stop`",
         ),
         (
             kill,
@@ -234,7 +234,7 @@ fn a_mistake_is_reported_with_its_line_and_cause() {
 }
 
 #[test]
-fn a_lesson_changes_only_what_it_can_undo_in_a_share_group() {
+fn a_lesson_changes_only_its_own_share_group() {
     let lesson = include_str!("files/21-share-groups.toml");
     let alter = r#"group = "mailers", configs = [["share.record.lock.duration.ms", "60000"]]"#;
     for (right, wrong, cause) in [
@@ -242,11 +242,6 @@ fn a_lesson_changes_only_what_it_can_undo_in_a_share_group() {
             alter,
             r#"group = "payroll", configs = []"#,
             "`payroll` is not a topic or group",
-        ),
-        (
-            alter,
-            r#"group = "mailers", configs = [["share.isolation.level", "read_committed"]]"#,
-            "only if the group's `settings` in `start` have it",
         ),
         (
             alter,

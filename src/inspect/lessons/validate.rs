@@ -1,7 +1,7 @@
 //! Reads a lesson's file and checks it, so that a mistake is reported with its line before the lesson starts.
 //!
 //! A valid lesson names only values that it has measured, touches only its own topics and groups, and runs only commands
-//! that can be undone. The contents of its start files are checked by the cluster.
+//! that stay within its cluster. The contents of its start files are checked by the cluster.
 
 mod step_shape;
 
@@ -10,11 +10,11 @@ use std::path::Path;
 
 use klar_model::{Command, CommandProperty, InjectionRule, ShareCommand};
 
+use super::changes::ClusterChanges;
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
 use super::metric::{LessonMetric, LessonProbe};
 use super::probes::{parse_partition, parse_replica};
-use super::restore::ClusterChanges;
 use super::share_groups::parse_share_record;
 use step_shape::{check_controls, check_step_kind};
 
@@ -455,10 +455,7 @@ impl StepChecker<'_> {
         }
         let mut changes = ClusterChanges::default();
         if changes.record(&command).is_err() {
-            return mistake(
-                name,
-                format!("a lesson cannot run `{name}`, because klar could not undo it"),
-            );
+            return mistake(name, format!("a lesson cannot run `{name}`"));
         }
         self.is_disruptive |= command.is(CommandProperty::Disruptive);
         if let Command::Inject(rule) = &command {
@@ -467,36 +464,12 @@ impl StepChecker<'_> {
         let mut subjects = ["topic", "name", "group"].into_iter().filter_map(text);
         subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))?;
         if let Command::Share(share) = &command
-            && let ShareCommand::AlterGroup { group, configs } = &**share
+            && let ShareCommand::AlterGroup { configs, .. } = &**share
         {
-            return self.check_group_settings(group, configs);
-        }
-        Ok(())
-    }
-
-    /// Checks that `start` has each of these settings. A group's settings outlive it, and only those of a start file
-    /// are reset on leaving.
-    fn check_group_settings(
-        &self,
-        group: &str,
-        configs: &[(String, Option<String>)],
-    ) -> Result<(), LessonMistake> {
-        let start: toml::Table = toml::from_str(&self.lesson.start).unwrap_or_default();
-        let groups = start.get("share_group").and_then(toml::Value::as_array);
-        let mut groups = groups.into_iter().flatten();
-        let entry = groups.find(|one| one.get("name").and_then(toml::Value::as_str) == Some(group));
-        for (name, value) in configs {
-            if entry
-                .and_then(|entry| entry.get("settings")?.get(name))
-                .is_none()
-            {
-                let cause = format!(
-                    "a lesson can change `{name}` only if the group's `settings` in `start` have it"
-                );
-                return mistake(name, cause);
-            }
-            if let Some(topic) = value.as_ref().filter(|_| name == DEAD_LETTER_SETTING) {
-                check_own(&self.lesson.names, topic)?;
+            for (setting, value) in configs {
+                if let Some(topic) = value.as_ref().filter(|_| setting == DEAD_LETTER_SETTING) {
+                    check_own(&self.lesson.names, topic)?;
+                }
             }
         }
         Ok(())

@@ -5,7 +5,7 @@ use klar_model::{
     ShareConsumerSnapshot,
 };
 
-use super::{LessonRun, MAX_UNDO_COMMANDS};
+use super::LessonRun;
 use crate::restore::can_stop;
 use crate::runner::{CommandPurpose, SendCommand};
 
@@ -92,33 +92,5 @@ impl LessonRun {
         } else if !consumers.iter().any(|one| one.state.is_alive()) {
             self.runner.pending_actions.pop_front();
         }
-    }
-
-    /// The command that stops a client which the learner started in the ordinary views. Half of the undo commands are
-    /// kept for the rest of the cleanup.
-    pub(super) fn stop_learners_client(&self) -> Option<Command> {
-        let uses_views = self.lesson.is_incident() || self.step().find.is_some();
-        if !uses_views || self.undo_commands >= MAX_UNDO_COMMANDS / 2 {
-            return None;
-        }
-        let (now, name) = (&self.runner.latest, self.lesson.start_file_name());
-        let own = now.made.iter().find(|made| made.name == name);
-        let consumer = self
-            .lesson
-            .names
-            .iter()
-            .flat_map(|group| self.consumers(now, group))
-            .chain(self.consumers_with_user(now))
-            .find(|one| {
-                can_stop(one.state) && !own.is_some_and(|made| made.consumers.contains(&one.id))
-            });
-        if let Some(one) = consumer {
-            return Some(Command::StopConsumer { id: one.id });
-        }
-        let producer = self
-            .producers(now)
-            .into_iter()
-            .find(|one| one.running && !own.is_some_and(|made| made.producers.contains(&one.id)))?;
-        Some(Command::StopProducer { id: producer.id })
     }
 }

@@ -13,7 +13,7 @@ use super::clients::ChangedClients;
 use super::plan::{MIN_INSYNC_REPLICAS, WhatIfPlan};
 use super::question::{RACKS, REPLICAS, WhatIfQuestion};
 use crate::leaders::{RETURNING_LEADERS, is_led_by_preferred};
-use crate::restore::ClusterChanges;
+use crate::restore::next_broker_removal;
 use crate::runner::{ActionRunner, NextStep};
 
 /// How many new records show which partitions are being written to.
@@ -96,7 +96,7 @@ impl WhatIfSetup {
     pub fn new(plan: WhatIfPlan, first: &Arc<ClusterSnapshot>) -> Self {
         WhatIfSetup {
             plan,
-            runner: ActionRunner::new(first, ClusterChanges::with_any_fault()),
+            runner: ActionRunner::new(first),
             clients: ChangedClients::default(),
             added: BTreeSet::new(),
             is_resumed: false,
@@ -331,15 +331,8 @@ impl WhatIfSetup {
 
     fn remove_brokers(&self, now: &ClusterSnapshot) -> Option<NextStep> {
         // Brokers that the user has added stay.
-        let kept = now
-            .brokers
-            .iter()
-            .filter(|broker| !self.added.contains(&broker.id));
-        let kept = ClusterSnapshot {
-            brokers: kept.cloned().collect(),
-            ..ClusterSnapshot::default()
-        };
-        self.runner.remove_brokers(&BTreeSet::new(), &kept)
+        let command = next_broker_removal(&self.added, now)?;
+        Some(NextStep::send("removing the added brokers", command))
     }
 
     fn remove_racks(&self, now: &ClusterSnapshot) -> Option<NextStep> {

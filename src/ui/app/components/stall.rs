@@ -183,10 +183,6 @@ impl<'a> StallSearch<'a> {
     fn down_brokers(&self) -> Vec<&'a BrokerSnapshot> {
         let are_all_needed = lacks_brokers(self.snapshot) || self.snapshot.controller.is_none();
         let is_needed = |id: BrokerId| match self.run {
-            // The cleanup stops the brokers that the lesson added.
-            Some(run) if run.phase() == LessonPhase::Leaving => {
-                are_all_needed && run.cluster_before().broker(id).is_some()
-            }
             Some(run) => are_all_needed || !ClusterFault::Broker(id).is_in(run.cluster_before()),
             None => are_all_needed || self.lesson.is_none(),
         };

@@ -12,10 +12,8 @@ use klar_app::features::lessons::incident::show_next_hint;
 use klar_app::features::lessons::state::{ALL_LESSONS, begin_lesson, find};
 use klar_app::shell::toggle_presenter_mode;
 use klar_lessons::Lesson;
-use klar_model::{BrokerState, Command, SecurityCommand, StartFrom};
+use klar_model::{BrokerState, Command, StartFrom};
 use klar_query::consumers::AnyConsumer;
-use klar_query::scenes::is_cluster_empty;
-use klar_query::undo::UndoOffer;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -45,8 +43,16 @@ fn open(lesson: &Arc<Lesson>) -> LiveWindow {
     });
 
     begin_lesson(state(&mut live), lesson);
+    // The lesson that follows is only requested, and does not begin on this cluster.
+    state(&mut live).clusters.opens_practice = true;
     live.wait_for_text("Complaint");
     live
+}
+
+fn wait_until_left(live: &mut LiveWindow) {
+    live.wait_for_window("the end of the incident", |window| {
+        !window.state_mut().state_mut().lesson.is_visible
+    });
 }
 
 fn open_example() -> LiveWindow {
@@ -108,7 +114,7 @@ fn save_screenshots(live: &mut LiveWindow, name: &str) {
 }
 
 #[test]
-fn the_diagnosis_is_hidden_until_the_last_hint_and_again_after_starting_over() {
+fn the_diagnosis_is_hidden_until_the_last_hint() {
     let mut live = open_example();
     let diagnosis = |live: &mut LiveWindow| {
         [
@@ -127,10 +133,6 @@ fn the_diagnosis_is_hidden_until_the_last_hint_and_again_after_starting_over() {
     click(&mut live, "Hint 1");
     assert!(shows(&live, "Look at the responses"));
     assert_eq!(diagnosis(&mut live), [true; 3]);
-
-    click(&mut live, "Start over");
-    live.wait_for_text("Your turn");
-    assert_eq!(diagnosis(&mut live), [false; 3]);
     live.close();
 }
 
@@ -232,9 +234,7 @@ fn trying_every_control_repairs_an_incident_but_earns_no_tick() {
     save_screenshots(&mut live, "no-attempts");
 
     click(&mut live, "Continue without the tick");
-    live.wait_until("the incident is left", |snapshot| {
-        snapshot.topic("scans").is_none()
-    });
+    wait_until_left(&mut live);
     assert!(!has_tick(&state(&mut live).preferences, "23"));
     live.close();
 }
@@ -293,7 +293,7 @@ fn a_job_has_the_same_client_id_in_the_inspector_and_in_traffic() {
 }
 
 #[test]
-fn a_job_that_is_started_again_is_still_denied_and_ends_with_the_incident() {
+fn a_job_that_is_started_again_is_still_denied() {
     let mut live = open(&find("28").unwrap());
     live.wait_for_text("Your turn");
     live.wait_until("the job", |snapshot| snapshot.consumer(1).is_some());
@@ -307,13 +307,6 @@ fn a_job_that_is_started_again_is_still_denied_and_ends_with_the_incident() {
     });
     let job = live.source.latest().consumer(2).unwrap().clone();
     assert_eq!((&*job.client_id, job.records), ("payroll-2", 0));
-
-    click(&mut live, "Start over");
-    live.wait_for_window("only the new run's job", |window| {
-        let text = screen_text(window);
-        ["payroll-1", "payroll-2", "payroll-3"].map(|id| text.contains(id)) == [false, false, true]
-    });
-    assert!(!live.source.latest().consumer(2).unwrap().state.is_alive());
     live.close();
 }
 
@@ -326,26 +319,6 @@ fn presenter_mode_keeps_the_view_in_an_incident() {
     toggle_presenter_mode(state(&mut live));
     live.wait_for_text("Complaint");
     assert_eq!(state(&mut live).location.view, ViewKey::Traffic);
-    live.close();
-}
-
-#[test]
-fn leaving_withdraws_the_offer_to_undo_a_repair() {
-    let mut live = open(&find("28").unwrap());
-    live.wait_for_text("Your turn");
-    let snapshot = live.source.latest();
-    let acls = snapshot.security.acls.to_vec();
-    state(&mut live).undo = Some(UndoOffer {
-        description: "Deleted the ACLs".into(),
-        command: Command::Security(Box::new(SecurityCommand::CreateAcls { acls })),
-        expires_at: snapshot.wall_time().plus_ms(3_600_000),
-        reset_rows: Vec::new(),
-    });
-    live.wait_for_text("Deleted the ACLs");
-
-    click(&mut live, "Leave");
-    live.wait_until("an empty cluster", is_cluster_empty);
-    assert!(state(&mut live).undo.is_none());
     live.close();
 }
 
@@ -406,12 +379,12 @@ fn a_released_file_keeps_its_buttons_and_is_solved_by_the_repair_alone() {
     assert!(shows(&live, "In Apache Kafka") && state(&mut live).shows_problems());
     save_screenshots(&mut live, "solved");
     click(&mut live, "Continue");
-    live.wait_until("an empty cluster", is_cluster_empty);
+    wait_until_left(&mut live);
     live.close();
 }
 
 #[test]
-fn starting_over_recovers_from_the_learners_own_consumer_and_a_deleted_topic() {
+fn the_learners_own_consumer_and_a_deleted_topic_are_no_repair() {
     let mut live = open_example();
     let from = StartFrom::Text {
         name: "mine".into(),
@@ -424,12 +397,6 @@ fn starting_over_recovers_from_the_learners_own_consumer_and_a_deleted_topic() {
         now: true,
     });
     live.wait_for_text("was deleted with its records");
-    click(&mut live, "Start over");
-    live.wait_for_text("Your turn");
-    click(&mut live, "Leave");
-    live.wait_until("no topic and no group", |snapshot| {
-        snapshot.topic("tickets").is_none() && snapshot.group("printing").is_none()
-    });
     live.close();
 }
 
@@ -477,7 +444,7 @@ fn every_incident_in_the_ordinary_views() {
             save_screenshots(&mut live, &format!("app-{number}-{}", application.name));
         }
         click(&mut live, "Leave");
-        live.wait_until("an empty cluster", is_cluster_empty);
+        wait_until_left(&mut live);
         live.close();
     }
 }

@@ -8,7 +8,6 @@ use egui::accesskit::Role;
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{SelectedItem, ViewKey};
-use klar_app::features::lessons;
 use klar_app::features::lessons::active_lesson::ActiveLesson;
 use klar_app::features::lessons::state::{LessonController, begin_lesson};
 use klar_base::ids::{BrokerId, Offset};
@@ -67,13 +66,7 @@ impl ScriptedCluster {
             let lanes = std::mem::take(&mut snapshot.lanes);
             *snapshot = (*base).clone();
             let now = shown.get();
-            if now == FakeClusterStage::Stuck {
-                // There is something to clean up, and it is never removed.
-                snapshot.made = vec![CreatedResources {
-                    name: lessons::state::find(KEYS).unwrap().start_file_name(),
-                    ..CreatedResources::default()
-                }];
-            } else {
+            if now != FakeClusterStage::Stuck {
                 snapshot.outcomes = (1..=20).map(|id| outcome(id, now)).collect();
             }
             // The lesson starts with three records.
@@ -166,7 +159,7 @@ fn guess(window: &mut Window, nth: usize) {
 /// A name, the steps that lead to a phase, and that phase.
 type PhaseSetup = (&'static str, fn(&ScriptedCluster, &mut Window), LessonPhase);
 
-const PHASE_SETUPS: [PhaseSetup; 5] = [
+const PHASE_SETUPS: [PhaseSetup; 4] = [
     (
         "question",
         |scripted, window| {
@@ -204,16 +197,6 @@ const PHASE_SETUPS: [PhaseSetup; 5] = [
             scripted.advance(window, FakeClusterStage::Refused);
         },
         LessonPhase::Acting,
-    ),
-    (
-        "leaving",
-        |scripted, window| {
-            scripted.begin(window);
-            scripted.advance(window, FakeClusterStage::Stuck);
-            window.get_by_label("← All experiments").click();
-            a_second_later(window);
-        },
-        LessonPhase::Leaving,
     ),
 ];
 
@@ -403,6 +386,21 @@ fn a_lesson_stays_until_it_is_left() {
         a_second_later(&mut window);
         window.get_by_label("Step 1 of 3");
     }
+}
+
+#[test]
+fn leaving_drops_the_run_and_sends_nothing() {
+    let scripted = ScriptedCluster::new();
+    let mut window = scripted.at_a_question(SIZES[0], true);
+    let sent = scripted.fixture.commands();
+
+    window.get_by_label("← All experiments").click();
+    a_second_later(&mut window);
+    assert_eq!(shown(&mut window), None);
+
+    a_second_later(&mut window);
+    assert!(!state(&mut window).shows_stage());
+    assert_eq!(scripted.fixture.commands(), sent);
 }
 
 #[test]

@@ -11,15 +11,16 @@ use std::time::Duration;
 use egui::Vec2;
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::context::state::{PracticeRequest, ThemeChoice, UiState, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::active_lesson::ActiveLesson;
-use klar_app::features::lessons::state::{ALL_LESSONS, LessonController, begin_lesson};
+use klar_app::features::lessons::state::{
+    ALL_LESSONS, LessonController, begin_lesson, play_lesson,
+};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
 use klar_model::{Command, Durability, InjectionRule, PartitionBy, ProduceOne};
-use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -266,6 +267,24 @@ impl LessonTaker {
         }
     }
 
+    /// Plays the lesson that `request` asks for on a new cluster, as the whole window does.
+    fn in_new_cluster(&mut self, request: impl FnOnce(&mut LessonTaker)) {
+        self.state().clusters.opens_practice = true;
+        request(self);
+        self.wait("the request for a cluster", |learner| {
+            learner.state().clusters.practice_request.is_some()
+        });
+        let requested = self.state().clusters.practice_request.take();
+        let Some(PracticeRequest::Lesson(lesson, step)) = requested else {
+            panic!("{requested:?}");
+        };
+
+        let mut earlier = std::mem::replace(self, LessonTaker::new(steady_config()));
+        self.state().preferences = std::mem::take(&mut earlier.state().preferences);
+        earlier.live.close();
+        play_lesson(self.state(), &lesson, step);
+    }
+
     fn leave(mut self) {
         let is_in_views = self.state().lesson.is_in_views;
         self.click(if is_in_views {
@@ -273,8 +292,9 @@ impl LessonTaker {
         } else {
             "← All experiments"
         });
-        self.live.wait_until("an empty cluster", is_cluster_empty);
-        self.sees("Three brokers are running. There are no topics yet.");
+        self.wait("the end of the lesson", |learner| {
+            !learner.state().lesson.is_visible
+        });
         self.live.close();
     }
 }
@@ -297,7 +317,7 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
     learner.sees("Copy code");
     learner.check_legibility();
     learner.click("Close");
-    learner.click("Next experiment");
+    learner.in_new_cluster(|learner| learner.click("Next experiment"));
     learner.sees("Basics · 2 of 5");
     learner.take_step();
     learner.sees("hash(car-17)");
@@ -470,7 +490,7 @@ fn a_chapter_asks_its_missed_questions_again_before_its_incident() {
     learner.sees("Basics: missed question 1 of 1");
     learner.click("To another partition, while");
     learner.sees("you were right");
-    learner.click("Next: incident");
+    learner.in_new_cluster(|learner| learner.click("Next: incident"));
     learner.wait_for_phase(LessonPhase::Asking);
     assert!(learner.active().run.lesson().is_incident());
     learner.live.close();

@@ -51,17 +51,10 @@ impl ActiveLesson {
         self.shown_step_index() + 1 == self.run.lesson().steps.len()
     }
 
-    /// Whether the lesson's changes are being rolled back or have been.
-    pub fn is_leaving(&self) -> bool {
-        matches!(self.run.phase(), LessonPhase::Leaving | LessonPhase::Left)
-    }
-
     pub(super) fn accepts(&self, input: LessonInput) -> bool {
         let is_asking = self.shown_phase == LessonPhase::Asking && self.steps_back == 0;
         match input {
-            LessonInput::Back => {
-                self.shown_step_index() > 0 && !self.is_leaving() && self.resumed_step.is_none()
-            }
+            LessonInput::Back => self.shown_step_index() > 0 && self.resumed_step.is_none(),
             LessonInput::Continue if self.reread_step().is_some() => true,
             LessonInput::Guess(nth) => {
                 is_asking
@@ -70,16 +63,13 @@ impl ActiveLesson {
             }
             LessonInput::Press(nth, _) => self.run.can_press(nth),
             LessonInput::SendRecord => self.run.is_hands_on(),
-            LessonInput::Continue => {
-                self.shown_phase == LessonPhase::Answered && !self.is_leaving()
-            }
+            LessonInput::Continue => self.shown_phase == LessonPhase::Answered,
             LessonInput::Skip => is_asking && self.run.is_hands_on(),
             LessonInput::Resume => self
                 .reread_step()
                 .is_some_and(|earlier| earlier.step().is_task() && earlier.is_right().is_none()),
             LessonInput::TryAgain => self.run.failure().is_some() && !self.run.is_hands_on(),
-            LessonInput::StartOver => !self.is_leaving(),
-            LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
+            LessonInput::StartOver | LessonInput::Leave => true,
         }
     }
 
@@ -108,12 +98,8 @@ impl ActiveLesson {
                 self.run_mut().next_step();
             }
             LessonInput::TryAgain => return self.run_mut().try_again(),
-            LessonInput::StartOver | LessonInput::Resume => {
-                let shown = self.run.step_index() - steps_back;
-                self.resumed_step = (input == LessonInput::Resume).then_some(shown);
-                self.run_mut().start_over();
-            }
-            LessonInput::Leave => self.run_mut().leave(),
+            // The controller drops the run instead.
+            LessonInput::StartOver | LessonInput::Resume | LessonInput::Leave => return,
         }
         self.shown_phase = self.run.phase();
         self.form = self.run.step().form.clone().unwrap_or_default();
@@ -121,9 +107,6 @@ impl ActiveLesson {
 
     /// Takes the learner's part in a step before the resumed one. Returns false if there is no such step.
     fn replay_step(&mut self) -> bool {
-        if self.is_leaving() {
-            return false;
-        }
         self.resumed_step
             .take_if(|step| *step <= self.run.step_index());
         if self.resumed_step.is_none() {
@@ -153,28 +136,17 @@ impl ActiveLesson {
         holds_answer: bool,
         send: SendCommand<'_>,
     ) {
-        let was_leaving = self.is_leaving();
         self.run_mut().advance(snapshot, send);
         let phase = if self.replay_step() {
             LessonPhase::Preparing
         } else {
             self.run.phase()
         };
-        let is_idle = matches!(
-            phase,
-            LessonPhase::Asking | LessonPhase::Answered | LessonPhase::Left
-        );
+        let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered);
         let is_held = holds_answer && phase == LessonPhase::Answered;
         if !is_held && (!is_guarded || !is_idle) {
             self.shown_phase = phase;
         }
-        if was_leaving {
-            // The lesson may start over.
-            (self.earlier_steps, self.steps_back) = (Vec::new(), 0);
-            self.memory = StageMemory::default();
-            self.form = self.run.step().form.clone().unwrap_or_default();
-        } else {
-            self.memory.observe(&self.run, snapshot);
-        }
+        self.memory.observe(&self.run, snapshot);
     }
 }

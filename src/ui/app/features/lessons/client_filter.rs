@@ -1,12 +1,12 @@
-//! Keeps the stopped clients of past lessons out of the window.
+//! Keeps the stopped clients that a lesson has replaced out of the window.
 //!
-//! The cluster lists its own clients after they have ended, so that users can read their results. Those of a lesson
-//! refer to topics that no longer exist, or to the next lesson's topics of the same name.
+//! The cluster lists its own clients after they have ended, so that users can read their results. A restarted
+//! application would then be drawn twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klar_lessons::{LessonPhase, LessonRun};
+use klar_lessons::LessonRun;
 use klar_model::ClusterSnapshot;
 use klar_query::consumers::AnyConsumer;
 use klar_query::internal_topics::changed_copy;
@@ -17,7 +17,7 @@ enum OwnClientId {
     Consumer(u64),
 }
 
-/// Removes the stopped clients of past lessons from snapshots. It remembers only clients that the cluster still lists.
+/// Removes a lesson's replaced clients from snapshots. It remembers only clients that the cluster still lists.
 #[derive(Debug, Default)]
 pub struct LessonClientFilter {
     started: BTreeSet<OwnClientId>,
@@ -62,8 +62,6 @@ impl LessonClientFilter {
             }
         }
 
-        // A lesson that is being left needs its stopped consumers to recognise the dead members of its groups.
-        let is_leaving = run.is_some_and(|run| run.phase() == LessonPhase::Leaving);
         let producers = snapshot
             .producers
             .iter()
@@ -73,7 +71,7 @@ impl LessonClientFilter {
         let (mut started, mut hidden) = (current.clone(), BTreeSet::new());
         for (id, is_alive) in producers.chain(consumers) {
             let is_past = self.started.contains(&id) && !current.contains(&id);
-            if !is_alive && (self.hidden.contains(&id) || is_past && !is_leaving) {
+            if !is_alive && (self.hidden.contains(&id) || is_past) {
                 hidden.insert(id);
             } else if is_past {
                 started.insert(id);

@@ -38,8 +38,7 @@ pub fn open_task(state: &UiState) -> Option<&ActiveLesson> {
 
     let is_blocked = active.shown_phase == LessonPhase::Preparing
         && (lessons.stall().is_some() || active.run.failure().is_some());
-    let is_current =
-        active.steps_back == 0 && !active.is_leaving() && active.resumed_step.is_none();
+    let is_current = active.steps_back == 0 && active.resumed_step.is_none();
     (active.run.step().find.is_some() && is_current && !is_blocked).then_some(active)
 }
 

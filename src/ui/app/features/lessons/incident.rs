@@ -1,6 +1,6 @@
 //! The window's side of an incident: which hints the learner has requested, and whether klar's own diagnosis is hidden.
 //!
-//! An incident is set up and cleaned up behind the stage, like any lesson. In between it is open, in the ordinary views.
+//! An incident is set up behind the stage, like any lesson. Then it is open, in the ordinary views.
 
 use klar_lessons::LessonPhase;
 

@@ -159,12 +159,6 @@ fn draw_current_step(
             draw_muted(ui, text)
         }
         LessonPhase::Preparing => {}
-        LessonPhase::Leaving | LessonPhase::Left => {
-            draw_muted(
-                ui,
-                "Cleaning up: klar removes the experiment's topics and restarts its brokers.",
-            );
-        }
         _ if run.step().is_task() => input = draw_task(ui, active, view.state.shows_stage()),
         // The question reappears once the stall has ended.
         LessonPhase::Asking if is_stalled => {}
@@ -346,10 +340,15 @@ fn tinted_card<R>(ui: &mut Ui, color: egui::Color32, content: impl FnOnce(&mut U
     drawn.inner
 }
 
-/// Draws a lesson that has not begun.
+/// Draws a lesson that has not begun, or was just left.
 fn draw_pending(ui: &mut Ui, next: &PendingLesson) {
     let theme = ColorTheme::of(ui);
     ui.add_space(space::S);
     inline_code_paragraph(ui, &next.lesson.title, &theme::headline(), theme.text);
-    draw_muted(ui, "Starting…");
+    let status = if next.is_dismissed {
+        "Leaving…"
+    } else {
+        "Starting…"
+    };
+    draw_muted(ui, status);
 }

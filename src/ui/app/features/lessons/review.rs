@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_lessons::{Lesson, LessonPhase};
 
-use super::state::{LessonController, LessonInput, begin_lesson, next_in_course};
+use super::state::{LessonController, LessonInput, begin_lesson, next_in_course, pass_to_lesson};
 use super::transcript::StepTranscript;
 use crate::context::state::{UiState, ViewKey};
 
@@ -116,8 +116,7 @@ pub(super) fn route_lesson_input(state: &mut UiState, input: LessonInput) {
         }
         _ => input,
     };
-    let controller = state.features.get_mut::<LessonController>();
-    controller.handle_input(input);
+    pass_to_lesson(state, input);
 }
 
 fn handle_review_input(state: &mut UiState, input: LessonInput) {

@@ -3,7 +3,7 @@
 //! The engine (`klar_lessons`) sees the current snapshot once per frame and sends its own commands. The panel
 //! and the keyboard only pass a [`LessonInput`] to it.
 //!
-//! Each lesson has a new practice cluster (`shell::clusters`), so nothing here looks out for the user's topics or clients.
+//! Each run has a new practice cluster (`shell::clusters`), so nothing here looks out for the user's topics or cleans up.
 
 use std::sync::{Arc, LazyLock};
 
@@ -17,7 +17,7 @@ use super::outcome::StepOutcome;
 use super::review::{ChapterReview, route_lesson_input};
 use crate::components::diagram_subject::{ClusterTopicChoice, DiagramSubject};
 use crate::components::stall::{LessonStall, StallRemedy};
-use crate::context::state::{PracticeRequest, SelectedItem, UiState, ViewKey};
+use crate::context::state::{PracticeRequest, UiState, ViewKey};
 
 /// The built-in lessons, in the order of the course.
 pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
@@ -85,12 +85,12 @@ pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
     ))
 }
 
-/// A lesson that was requested and has not started.
+/// A lesson without a run: it has not started, or it was just left.
 #[derive(Debug, Clone)]
 pub struct PendingLesson {
     pub lesson: Arc<Lesson>,
     /// Its panel closes once the click guard has expired.
-    is_dismissed: bool,
+    pub(super) is_dismissed: bool,
     resumed_step: Option<usize>,
 }
 
@@ -166,10 +166,7 @@ impl LessonController {
 
     /// Whether the learner has left the lesson, so that its cluster can go.
     pub fn is_over(&self) -> bool {
-        match &self.active {
-            Some(active) => active.is_leaving() && !active.run.will_start_over(),
-            None => self.pending.as_ref().is_none_or(|next| next.is_dismissed),
-        }
+        self.active.is_none() && self.pending.as_ref().is_none_or(|next| next.is_dismissed)
     }
 
     /// The running lesson, or else the one that waits to start.
@@ -197,20 +194,39 @@ impl LessonController {
         }
     }
 
-    /// Handles the input, if it is accepted now.
-    pub fn handle_input(&mut self, input: LessonInput) {
+    /// Handles the input, if it is accepted now. Returns the lesson that is to follow, in a new cluster.
+    fn handle_input(&mut self, input: LessonInput) -> Option<PendingLesson> {
         if !self.accepts(input) {
-            return;
+            return None;
         }
-        if let Some(active) = &mut self.active {
-            if matches!(input, LessonInput::Continue | LessonInput::Skip) && active.is_last_step() {
-                let next = next_in_course(active.run.lesson());
-                self.pending = next.map(|next| PendingLesson::new(Arc::clone(next), None));
+        let Some(active) = &mut self.active else {
+            self.pending.as_mut()?.is_dismissed = true;
+            return None;
+        };
+
+        let mut same = PendingLesson::new(Arc::clone(active.run.lesson()), None);
+        let next = match input {
+            LessonInput::Leave => None,
+            LessonInput::StartOver => Some(same.clone()),
+            LessonInput::Resume => Some(PendingLesson {
+                resumed_step: Some(active.shown_step_index()),
+                ..same.clone()
+            }),
+            LessonInput::Continue | LessonInput::Skip if active.is_last_step() => {
+                next_in_course(&same.lesson).map(|next| PendingLesson::new(Arc::clone(next), None))
             }
-            active.handle_input(input);
-        } else if let Some(next) = &mut self.pending {
-            next.is_dismissed = true;
-        }
+            _ => {
+                active.handle_input(input);
+                return None;
+            }
+        };
+
+        // The panel outlives the run for a moment, so that a second click lands on nothing.
+        same.is_dismissed = true;
+        self.pending = Some(same);
+        self.active = None;
+        self.stall = None;
+        next
     }
 
     /// Whether the lesson advances without user input, so that the window must keep repainting.
@@ -255,9 +271,7 @@ pub fn play_lesson(state: &mut UiState, lesson: &Arc<Lesson>, resumed_step: Opti
     if lessons.is_playing(lesson) {
         return;
     }
-    if let Some(active) = &mut lessons.active {
-        active.run_mut().leave();
-    }
+    lessons.active = None;
     lessons.pending = Some(PendingLesson::new(Arc::clone(lesson), resumed_step));
     publish_lesson_status(state);
 }
@@ -319,16 +333,15 @@ pub fn leave_stage(state: &mut UiState) {
 pub fn send_lesson_input(state: &mut UiState, input: LessonInput) {
     state.presenter.marked_answer = 0;
     route_lesson_input(state, input);
-
-    // The next lesson gets a cluster of its own.
-    let lessons = state.features.get_mut::<LessonController>();
-    if state.clusters.opens_practice
-        && lessons.active.is_some()
-        && let Some(next) = lessons.pending.take()
-    {
-        request_lesson(state, &next.lesson, None);
-    }
     publish_lesson_status(state);
+}
+
+/// Passes input to the lesson, and requests the one that follows if it ends.
+pub(super) fn pass_to_lesson(state: &mut UiState, input: LessonInput) {
+    let lessons = state.features.get_mut::<LessonController>();
+    if let Some(next) = lessons.handle_input(input) {
+        request_lesson(state, &next.lesson, next.resumed_step);
+    }
 }
 
 /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
@@ -341,24 +354,13 @@ pub fn advance_lesson(
     let holds_answer = state.features.get::<StepOutcome>().holds_answer;
     let lessons = state.features.get_mut::<LessonController>();
     if let Some(active) = &mut lessons.active {
-        if active.run.phase() == LessonPhase::Leaving {
-            // An undo would bring back a part of the lesson after its cleanup.
-            state.undo = None;
-        }
         active.observe(snapshot, is_guarded, holds_answer, send);
-        if active.is_leaving() {
-            let run = &active.run;
-            // An older "No records were lost" would be taken for the lesson's outcome.
-            state.fault_cards.forget(|fault| {
-                run.has_caused(fault) || !fault.is_ongoing() && fault.lost.is_empty()
-            });
-        }
         // The report of an earlier failover would give the next answer away.
         let shows_faults = active.run.lesson().stage.layout == StageLayout::Cluster;
         if shows_faults && active.shown_phase == LessonPhase::Preparing {
             state.fault_cards.forget(|_| true);
         }
-        track_lesson_end(state, is_guarded);
+        save_progress(state);
     } else {
         start_pending(state, snapshot, is_guarded);
     }
@@ -389,23 +391,11 @@ fn start_pending(state: &mut UiState, snapshot: &Arc<ClusterSnapshot>, is_guarde
     *state.features.get_mut::<ClusterTopicChoice>() = ClusterTopicChoice::Topic(topic);
 }
 
-/// Saves the learner's progress, and closes the lesson once it is left.
-fn track_lesson_end(state: &mut UiState, is_guarded: bool) {
-    let lessons = state.features.get_mut::<LessonController>();
-    let Some(active) = &lessons.active else {
+fn save_progress(state: &mut UiState) {
+    let Some(active) = state.features.get::<LessonController>().active() else {
         return;
     };
-    if active.run.phase() == LessonPhase::Left {
-        let has_next = lessons.pending.is_some();
-        if has_next || !is_guarded {
-            lessons.active = None;
-            state.location.selection = SelectedItem::Nothing;
-        }
-        if !has_next && !is_guarded {
-            state.go_to(ViewKey::Start);
-        }
-        return;
-    }
+
     let mut transcript = active.transcript();
     if active.run.step().is_task() {
         // A solved task counts even if the learner moves on before the panel says so.

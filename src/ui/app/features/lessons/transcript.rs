@@ -66,6 +66,6 @@ impl ActiveLesson {
     /// The earlier step that the learner has gone back to.
     pub fn reread_step(&self) -> Option<&StepTranscript> {
         let step = self.earlier_steps.get(self.shown_step_index());
-        step.filter(|_| self.steps_back > 0 && !self.is_leaving())
+        step.filter(|_| self.steps_back > 0)
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use klar_app::App;
 use klar_app::context::state::ViewKey;
+use klar_app::features::lessons::incident::{IncidentState, show_next_hint};
 use klar_app::features::lessons::state::{
     LessonController, LessonInput, begin_lesson, find, send_lesson_input,
 };
@@ -23,10 +24,14 @@ fn with_topic(name: &str, home: &Path) -> (WindowDriver, Fixture) {
     (user, fixture)
 }
 
-/// Waits for the first question of a lesson, and returns the directory of its cluster.
 fn begin(user: &mut WindowDriver, name: &str) -> PathBuf {
+    begin_lesson(user.state(), &find(name).unwrap());
+    wait_for_lesson(user, name)
+}
+
+/// Waits for the first question of a lesson, and returns the directory of its cluster.
+fn wait_for_lesson(user: &mut WindowDriver, name: &str) -> PathBuf {
     let lesson = find(name).unwrap();
-    begin_lesson(user.state(), &lesson);
     klar_testing::eventually_ok("the first question", || {
         user.0.step();
         let lessons = user.state().features.get::<LessonController>();
@@ -67,6 +72,31 @@ fn each_lesson_gets_a_new_cluster_and_the_running_one_is_shown_again() {
 
     let second = begin(&mut user, "Records");
     assert!(second.exists() && !first.exists());
+    assert_eq!(fixture.commands(), []);
+}
+
+#[test]
+fn starting_over_and_going_on_each_replace_the_cluster() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut user, fixture) = with_topic("signups", home.path());
+    let hints = |user: &mut WindowDriver| {
+        let incident = user.state().features.get::<IncidentState>();
+        incident.requested_hints
+    };
+
+    let first = begin(&mut user, "22");
+    show_next_hint(user.state());
+    assert_eq!(hints(&mut user), 1);
+
+    send_lesson_input(user.state(), LessonInput::StartOver);
+    let second = wait_for_lesson(&mut user, "22");
+    assert!(second.exists() && !first.exists());
+    assert_eq!(hints(&mut user), 0);
+    assert!(user.state().lesson.hides_diagnosis);
+
+    send_lesson_input(user.state(), LessonInput::Skip);
+    let third = wait_for_lesson(&mut user, "Groups");
+    assert!(third.exists() && !second.exists());
     assert_eq!(fixture.commands(), []);
 }
 

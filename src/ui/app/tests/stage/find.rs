@@ -70,7 +70,7 @@ fn a_lag_is_found_in_the_groups_view_while_the_task_stays_visible() {
     learner.sees("In Apache Kafka");
     learner.check_legibility();
 
-    learner.click("Next experiment");
+    learner.in_new_cluster(|learner| learner.click("Next experiment"));
     learner.sees("Consumers · 2 of 8");
     assert!(learner.state().shows_stage());
     learner.live.close();
@@ -89,7 +89,7 @@ fn enter_goes_on_after_a_typed_answer() {
     learner.sees("14 records wait in cars-1.");
 
     learner.live.window.run_steps(2);
-    learner.live.window.key_press(Key::Enter);
+    learner.in_new_cluster(|learner| learner.live.window.key_press(Key::Enter));
     learner.sees("Consumers · 2 of 8");
     learner.live.close();
 }
@@ -158,9 +158,9 @@ fn a_skipped_task_is_resumed_from_a_later_step_and_from_the_course() {
     go_on_to_a_task(&mut learner);
     let answers = learner.state().preferences.lesson_answers.clone();
 
-    for button in ["Skip", "← Previous", "Resume this task"] {
-        learner.click(button);
-    }
+    learner.click("Skip");
+    learner.click("← Previous");
+    learner.in_new_cluster(|learner| learner.click("Resume this task"));
     learner.wait_for_phase(LessonPhase::Asking);
     assert_eq!(learner.active().run.step_index(), 2);
     assert_eq!(learner.state().preferences.lesson_answers, answers);
@@ -170,7 +170,7 @@ fn a_skipped_task_is_resumed_from_a_later_step_and_from_the_course() {
         go_on_to_a_task(&mut learner);
     }
     learner.click("Leave");
-    learner.click("Offsets: are read records gone?, seen");
+    learner.in_new_cluster(|learner| learner.click("Offsets: are read records gone?, seen"));
     learner.take_step();
     learner.sees("At offset 5, its committed offset.");
     learner.leave();

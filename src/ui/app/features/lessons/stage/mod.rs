@@ -61,7 +61,7 @@ fn draw_live(
     draw_cluster: DrawClusterDiagram,
 ) {
     let lessons = view.state.features.get::<LessonController>();
-    let Some(active) = lessons.active().filter(|active| !active.is_leaving()) else {
+    let Some(active) = lessons.active() else {
         return;
     };
     if active.run.step().find.is_some() {
