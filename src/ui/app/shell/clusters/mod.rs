@@ -313,6 +313,15 @@ impl MainWindow {
         open.chain(&self.saved.clusters).map(|one| &one.name)
     }
 
+    /// Fails if no further cluster can be opened.
+    fn check_tab_limit(&self) -> Result<(), Failure> {
+        if self.tabs.len() >= MAX_OPEN_CLUSTERS {
+            let why = format!("At most {MAX_OPEN_CLUSTERS} clusters can be open. Close one first");
+            return Err(open_failure(why));
+        }
+        Ok(())
+    }
+
     fn open_tab(
         &mut self,
         ctx: &Context,
@@ -321,9 +330,8 @@ impl MainWindow {
         passwords: Passwords,
         replaced: Option<usize>,
     ) -> Result<(), Failure> {
-        if replaced.is_none() && self.tabs.len() >= MAX_OPEN_CLUSTERS {
-            let why = format!("At most {MAX_OPEN_CLUSTERS} clusters can be open. Close one first");
-            return Err(open_failure(why));
+        if replaced.is_none() {
+            self.check_tab_limit()?;
         }
         let source = (self.backend.open)(RemoteClusterConfig {
             name: cluster.name.clone(),

@@ -132,6 +132,7 @@ impl MainWindow {
         name: &str,
         durability: Durability,
     ) -> Result<(), Failure> {
+        self.check_tab_limit()?;
         let practice = (self.backend.start_practice)(durability).map_err(|what| Failure {
             name: "The practice cluster did not start".into(),
             what,

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use klar_app::App;
-use klar_app::context::state::ViewKey;
+use klar_app::context::state::{ClusterListRequest, ViewKey};
 use klar_app::features::lessons::incident::{IncidentState, show_next_hint};
 use klar_app::features::lessons::state::{
     LessonController, LessonInput, begin_lesson, find, send_lesson_input,
 };
 use klar_lessons::LessonPhase;
 
-use super::{ABSENT, WindowDriver};
+use super::{ABSENT, WindowDriver, guarded};
 use crate::cluster::healthy;
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{SIZES, screen_text};
@@ -98,6 +98,21 @@ fn starting_over_and_going_on_each_replace_the_cluster() {
     let third = wait_for_lesson(&mut user, "Groups");
     assert!(third.exists() && !second.exists());
     assert_eq!(fixture.commands(), []);
+}
+
+#[test]
+fn a_practice_cluster_counts_towards_the_limit_of_open_clusters() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut user, _) = with_topic("cars", home.path());
+    for number in 2..=8 {
+        user.connect(&format!("cluster {number}"), false, &guarded());
+    }
+    user.state().clusters.request = Some(ClusterListRequest::Next);
+    user.wait_for_title("klar");
+
+    begin_lesson(user.state(), &find("Partitions").unwrap());
+    user.wait_until(|user| screen_text(&user.0).contains("At most 8 clusters can be open"));
+    assert_eq!(user.state().clusters.open.len(), 8);
 }
 
 #[test]
