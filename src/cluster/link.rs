@@ -73,6 +73,8 @@ pub struct StartFileJobResult {
     pub created_security: CreatedSecurity,
     /// The topics that now have all of the file's records.
     pub written: Vec<WrittenTopic>,
+    /// The groups that the file has prepared for its consumers.
+    pub own_groups: Vec<String>,
     /// The warning, if topics differ from the file.
     pub change_warning: Option<String>,
     /// The file that counts as applied from now on.

@@ -132,10 +132,18 @@ fn a_start_file_s_consumer_does_not_join_an_application_s_group() {
 #[test]
 fn a_restart_removes_the_own_consumers_of_a_killed_klar_and_no_other_member() {
     let (dir, files) = (fresh_dir(), fresh_dir());
-    let klar = start(dir.path());
+    let klar = start_again(dir.path());
+    klar.ctl_ok(&["produce", "orders", "--value", "one"]);
     let file = files.path().join("own.toml");
     std::fs::write(&file, OWN_CONSUMERS).unwrap();
     klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+    // The application sends only one request, so its coordinator must be ready.
+    eventually("klar's member has joined", || {
+        let snapshot = klar.snapshot();
+        let mut groups = snapshot["groups"].as_array()?.iter();
+        let billing = groups.find(|group| group["group"] == "billing")?;
+        (billing["members"].as_array()?.len() == 1).then_some(())
+    });
     let _application = join_with_heartbeat(&klar, "application");
 
     let members_of = |snapshot: &Value, name: &str| -> Option<Vec<Value>> {

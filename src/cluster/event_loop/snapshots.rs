@@ -161,6 +161,9 @@ impl ClusterLoop {
         merged.gone.retain(|one| !lost.ended_before_reset(one));
         self.client_processes.complete_snapshot(&mut merged);
         self.add_runs_and_deliveries(&mut merged);
+        if !self.shutdown.has_begun() {
+            self.start_files.keep_groups(&merged);
+        }
         self.commands.topic_events.complete_snapshot(&mut merged);
         self.add_rebalance_facts(&mut merged);
         merged.recent_records = self.deliveries.recent_records(&self.focus);

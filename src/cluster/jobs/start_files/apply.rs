@@ -17,6 +17,7 @@ use klar_start_file::{StartFile, missing_rules};
 use super::expectations::{
     follow_topic, map_columns_to_fields, may_expect_something, record_warnings,
 };
+use super::own_groups::{OwnGroups, classify_groups};
 use super::placement::placement_warnings;
 use super::report::StartFileReport;
 use super::resume::{EarlierWrites, TopicComparison};
@@ -35,6 +36,7 @@ pub async fn apply(
     context: &JobContext,
     (from, file): (&StartFrom, &mut StartFile),
     earlier: &EarlierWrites,
+    own_groups: Option<&OwnGroups>,
     mut snapshot: Arc<ClusterSnapshot>,
     report: &mut StartFileReport,
 ) -> Result<(), Failure> {
@@ -93,7 +95,10 @@ pub async fn apply(
         changed_ids.translate(context, &mut translated).await?;
     }
     let files = (&*file, &*translated);
-    fill_topics(context, files, earlier, &kept, &snapshot, report).await
+    fill_topics(
+        context, files, earlier, own_groups, &kept, &snapshot, report,
+    )
+    .await
 }
 
 /// Writes the records, and then applies what depends on them. `translated` has this registry's schema ids.
@@ -101,6 +106,7 @@ async fn fill_topics(
     context: &JobContext,
     (original, translated): (&StartFile, &StartFile),
     earlier: &EarlierWrites,
+    own_groups: Option<&OwnGroups>,
     kept_forever: &[String],
     snapshot: &ClusterSnapshot,
     report: &mut StartFileReport,
@@ -127,6 +133,7 @@ async fn fill_topics(
     if report.writes.is_none_or(|counts| counts.is_complete()) {
         report.written = std::mem::take(&mut report.being_written);
     }
+    classify_groups(context, file, own_groups, report).await?;
     commit_group_offsets(context, file, report).await?;
     apply_share_groups(context, file, report).await?;
     add_injections(context, file, report).await?;
@@ -415,7 +422,7 @@ async fn start_clients(
             None => format!("consumer of {}", missing.plan.subject()),
         };
         let group = missing.plan.group();
-        if let Some(failure) = group.and_then(|group| join_refusal(&snapshot, group)) {
+        if let Some(failure) = group.and_then(|group| join_refusal(&snapshot, group, report)) {
             report.fail(&subject, failure);
             continue;
         }

@@ -3,7 +3,8 @@
 //! A file that cannot be read or written stops nothing, and one that cannot be read is left alone.
 //!
 //! `demos.json` has version 1. It may list `clients`, each a [`KeptClient`], `members`, each a [`KeptMember`], and `written`,
-//! each a [`WrittenTopic`]. Its list `demos` is ignored: the topics and groups that it names are the user's.
+//! each a [`WrittenTopic`]. Without `groups`, an [`OwnGroups`], it is from an earlier release.
+//! Its list `demos` is ignored: the topics and groups that it names are the user's.
 
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -14,6 +15,7 @@ use klar_os::{AtomicFile, read_regular};
 use serde::{Deserialize, Serialize};
 
 use super::kept_clients::undo_question;
+use super::own_groups::OwnGroups;
 use crate::link::WrittenTopic;
 
 const FILE_NAME: &str = "demos.json";
@@ -32,6 +34,8 @@ struct DemosFile {
     members: Vec<KeptMember>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     written: Vec<WrittenTopic>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    groups: Option<OwnGroups>,
 }
 
 /// A group member that is one of klar's own consumers.
@@ -61,6 +65,7 @@ impl KeptDemos {
                 clients: Vec::new(),
                 members: Vec::new(),
                 written: Vec::new(),
+                groups: None,
             },
             bytes => serde_json::from_slice(&bytes.ok()?).ok()?,
         };
@@ -97,6 +102,20 @@ impl KeptDemos {
 
     pub fn written(&self) -> &[WrittenTopic] {
         &self.contents.written
+    }
+
+    pub fn groups(&self) -> Option<&OwnGroups> {
+        self.contents.groups.as_ref()
+    }
+
+    /// Writes the file if the groups have changed.
+    pub fn save_groups(&mut self, groups: &OwnGroups) -> io::Result<()> {
+        if self.groups() == Some(groups) {
+            return Ok(());
+        }
+
+        self.contents.groups = Some(groups.clone());
+        self.write()
     }
 
     /// Writes the file if what start files have written has changed, or if the last write failed.
@@ -168,6 +187,16 @@ mod tests {
             process_id: 4711,
         };
         assert_eq!(KeptDemos::load(&sample).unwrap().members(), [expected]);
+    }
+
+    #[test]
+    fn the_groups_of_version_1_are_read() {
+        let sample =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/demos-1-groups");
+        let kept = KeptDemos::load(&sample).unwrap();
+
+        let stored = serde_json::to_string(&kept.groups()).unwrap();
+        assert_eq!(stored, r#"{"joined":["billing"],"inherited":["audit"]}"#);
     }
 
     #[test]

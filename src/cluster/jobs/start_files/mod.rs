@@ -10,6 +10,7 @@ mod export;
 mod export_omissions;
 mod kept_clients;
 mod kept_demos;
+mod own_groups;
 mod placement;
 mod read_records;
 mod report;
@@ -34,6 +35,7 @@ use tokio::sync::mpsc;
 
 use self::kept_clients::{KeptClientTracker, include_added_clients};
 use self::kept_demos::KeptDemos;
+use self::own_groups::OwnGroups;
 use self::report::StartFileReport;
 use self::resume::EarlierWrites;
 use super::{JobContext, spawn_job};
@@ -66,7 +68,7 @@ pub enum StartFileCommand {
 }
 
 enum StartFileJob {
-    Apply(StartFrom, EarlierWrites),
+    Apply(StartFrom, EarlierWrites, Option<OwnGroups>),
     /// With the authorizer as it was before start files changed it, if they did.
     Reset(StartFrom, Option<Option<AuthorizerSettings>>),
     Export(export::StartFileExport),
@@ -94,6 +96,8 @@ pub struct StartFileRunner {
     created: VecDeque<AppliedStartFile>,
     /// Oldest first, and at most one for each topic name.
     written: Vec<WrittenTopic>,
+    /// `None` until the groups of a directory without this record are loaded, and if its file cannot be read.
+    own_groups: Option<OwnGroups>,
     /// The warning, while topics differ from `last_applied`.
     pub change_warning: Option<String>,
     kept_demos: Option<KeptDemos>,
@@ -107,6 +111,10 @@ impl StartFileRunner {
         if let Some(kept) = &kept_demos {
             kept_clients.set_interrupted(kept.clients().to_vec());
         }
+        let own_groups = match kept_dir {
+            Some(_) => kept_demos.as_ref().and_then(KeptDemos::groups).cloned(),
+            None => Some(OwnGroups::default()),
+        };
 
         StartFileRunner {
             requests,
@@ -115,6 +123,7 @@ impl StartFileRunner {
             last_applied: None,
             created: VecDeque::new(),
             written: Vec::from_iter(kept_demos.iter().flat_map(KeptDemos::written).cloned()),
+            own_groups,
             change_warning: None,
             kept_demos,
             kept_clients,
@@ -239,7 +248,14 @@ impl StartFileRunner {
         Ok(match command {
             StartFileCommand::Apply(from) => {
                 let earlier = EarlierWrites::of(&from, &self.written);
-                StartFileJob::Apply(from, earlier)
+                // A lesson may set a group's offsets in one step, and start its members in the next.
+                let is_lesson = from.name().starts_with(LESSON_START_FILE_PREFIX);
+                let own_groups = if is_lesson {
+                    None
+                } else {
+                    self.own_groups.clone()
+                };
+                StartFileJob::Apply(from, earlier, own_groups)
             }
             StartFileCommand::Reset(from) => {
                 let from = from.or_else(|| self.last_applied.clone());
@@ -288,6 +304,7 @@ impl StartFileRunner {
             && !finished.created.name.starts_with(LESSON_START_FILE_PREFIX);
         self.track_clients(&mut finished, is_demo);
         self.track_records(&mut finished);
+        self.track_groups(&finished);
         if finished.applied.is_some() {
             self.last_applied = finished.applied;
         }
@@ -354,6 +371,7 @@ impl StartFileJobResult {
             created_injections: Vec::new(),
             created_security: CreatedSecurity::default(),
             written: Vec::new(),
+            own_groups: Vec::new(),
             change_warning: None,
             applied: None,
             cleared: false,
@@ -372,7 +390,9 @@ fn internal_failure(why: &str) -> Failure {
 
 async fn run_job(job: StartFileJob, context: &JobContext) -> StartFileJobResult {
     match job {
-        StartFileJob::Apply(from, earlier) => apply(context, from, &earlier).await,
+        StartFileJob::Apply(from, earlier, own_groups) => {
+            apply(context, from, &earlier, own_groups.as_ref()).await
+        }
         StartFileJob::Reset(from, authorizer_before) => {
             reset(context, from, authorizer_before).await
         }
@@ -387,6 +407,7 @@ async fn apply(
     context: &JobContext,
     from: StartFrom,
     earlier: &EarlierWrites,
+    own_groups: Option<&OwnGroups>,
 ) -> StartFileJobResult {
     let mut file = match StartFile::read(&from) {
         Ok(file) => file,
@@ -395,7 +416,15 @@ async fn apply(
     let mut report = StartFileReport::default();
     let applied = match context.snapshot().await {
         Ok(snapshot) => {
-            apply::apply(context, (&from, &mut file), earlier, snapshot, &mut report).await
+            apply::apply(
+                context,
+                (&from, &mut file),
+                earlier,
+                own_groups,
+                snapshot,
+                &mut report,
+            )
+            .await
         }
         Err(failure) => Err(failure),
     };
@@ -415,6 +444,7 @@ async fn apply(
     StartFileJobResult {
         change_warning: report.change_warning(&name),
         written: report.written,
+        own_groups: report.own_groups,
         created: CreatedResources {
             name,
             ..report.created
@@ -445,7 +475,15 @@ async fn reset(
     let earlier = EarlierWrites::of(&from, &[]);
     let applied = match cleared {
         Ok(snapshot) => {
-            apply::apply(context, (&from, &mut file), &earlier, snapshot, &mut report).await
+            apply::apply(
+                context,
+                (&from, &mut file),
+                &earlier,
+                None,
+                snapshot,
+                &mut report,
+            )
+            .await
         }
         Err(failure) => Err(failure),
     };
@@ -467,6 +505,7 @@ async fn reset(
     StartFileJobResult {
         change_warning: report.change_warning(&name),
         written: report.written,
+        own_groups: report.own_groups,
         created: CreatedResources {
             name,
             ..report.created

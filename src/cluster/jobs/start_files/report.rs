@@ -30,6 +30,10 @@ pub struct StartFileReport {
     pub skips_records: bool,
     /// klar knows that the file had other records for one of those.
     pub is_edited: bool,
+    /// The groups of the file's consumers that count as klar's own from now on, even if a later step fails.
+    pub own_groups: Vec<String>,
+    /// The groups of the file's consumers that had offsets before, although klar's own consumers never ran in them.
+    pub foreign_groups: Vec<String>,
     /// Sentences that follow a successful outcome.
     pub notes: Vec<String>,
     /// All previously created resources were removed.

@@ -174,14 +174,23 @@ async fn set_start_offsets(
 }
 
 /// Why a file's consumers of either kind may not join this group.
-pub fn join_refusal(snapshot: &ClusterSnapshot, group: &str) -> Option<Failure> {
-    snapshot.is_used_by_application(group).then(|| {
-        Failure::new(
-            "GROUP_IN_USE",
-            "another program uses this group, and would not receive the records that klar reads",
-            "Name another group, or add the member on the group's page in the window",
-        )
-    })
+pub fn join_refusal(
+    snapshot: &ClusterSnapshot,
+    group: &str,
+    report: &StartFileReport,
+) -> Option<Failure> {
+    let what = if snapshot.is_used_by_application(group) {
+        "another program uses this group, and would not receive the records that klar reads"
+    } else if report.foreign_groups.iter().any(|name| name == group) {
+        "this group has the offsets of another program, which would not receive the records that klar reads"
+    } else {
+        return None;
+    };
+    Some(Failure::new(
+        "GROUP_IN_USE",
+        what,
+        "Name another group, or add the member on the group's page in the window",
+    ))
 }
 
 /// Starts the share consumers that are missing for each plan.
@@ -203,7 +212,7 @@ pub async fn start_share_consumers(
             continue;
         }
         let subject = format!("{members} × consumer of share group {}", plan.group);
-        if let Some(failure) = join_refusal(snapshot, &plan.group) {
+        if let Some(failure) = join_refusal(snapshot, &plan.group, report) {
             report.fail(&subject, failure);
             continue;
         }
