@@ -35,18 +35,10 @@ impl ViewContext<'_> {
         }
         self.state.awaiting_loss = loss;
 
-        // One hanging transaction takes one command for each of its partitions, and a restart one for each member.
-        let is_of_series = |command: &Command| {
-            matches!(command, Command::AbortHanging { .. })
-                || destructive::joined_group(command).is_some()
-        };
-        if !(self.is_awaiting_confirmation()
-            && is_of_series(&command)
-            && self.state.awaiting_confirmation.iter().all(is_of_series))
-        {
+        if !self.is_awaiting_confirmation() {
             self.state.awaiting_confirmation.clear();
         }
-        self.state.awaiting_confirmation.push(command);
+        hold_command(&mut self.state.awaiting_confirmation, command);
         self.state.dialog = Some(DialogKind::ConfirmDestructive(
             self.snapshot.bootstrap.clone(),
         ));
@@ -128,5 +120,45 @@ impl ViewContext<'_> {
                     .await_outcome(earlier.id, NoticePolicy::FailuresOnly);
             }
         }
+    }
+}
+
+/// Adds a command to those that one typed name confirms, or else replaces them.
+fn hold_command(held: &mut Vec<Command>, command: Command) {
+    held.retain(|earlier| are_of_one_series(earlier, &command));
+    held.push(command);
+}
+
+/// One hanging transaction takes one command for each of its partitions, and a group's restart one for each member.
+fn are_of_one_series(first: &Command, second: &Command) -> bool {
+    if let Some((group, _)) = destructive::joined_group(first) {
+        return destructive::joined_group(second).is_some_and(|(other, _)| other == group);
+    }
+    matches!(first, Command::AbortHanging { .. }) && matches!(second, Command::AbortHanging { .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::{ShareCommand, ShareConsumerPlan};
+
+    use super::*;
+
+    fn join(group: &str) -> Command {
+        let plan = ShareConsumerPlan {
+            group: group.to_owned(),
+            ..ShareConsumerPlan::default()
+        };
+        Command::share(ShareCommand::StartConsumers { plan, members: 1 })
+    }
+
+    #[test]
+    fn one_name_confirms_only_the_joins_of_its_group() {
+        let mut held = Vec::new();
+        hold_command(&mut held, join("billing"));
+        hold_command(&mut held, join("billing"));
+        assert_eq!(held, [join("billing"), join("billing")]);
+
+        hold_command(&mut held, join("shipping"));
+        assert_eq!(held, [join("shipping")]);
     }
 }
