@@ -190,6 +190,8 @@ pub struct RegistryHandover {
     pub history: klar_registry::SchemaHistory,
     /// The `_schemas` that it read last.
     pub topic: Option<TopicId>,
+    /// The file that should have this history, but could not be written.
+    pub outdated_file: Option<std::path::PathBuf>,
 }
 
 /// A message for the host of klar's own schema registry.
@@ -203,8 +205,9 @@ pub enum RegistryMessage {
     /// The registry's thread has ended.
     Ended(Result<Box<RegistryHandover>, Failure>),
     /// Makes the registry read its topic now. A reset names the `_schemas` that it has deleted, which a broker may still
-    /// serve. The sender is dropped when the registry has read the topic, or is off.
-    Reload(Option<TopicId>, oneshot::Sender<()>),
+    /// serve. The sender is dropped when the registry has read the topic, or is off. It gets a failure if the
+    /// history cannot be stored.
+    Reload(Option<TopicId>, oneshot::Sender<Failure>),
 }
 
 /// A message from the task that puts a *What if…* question back before klar stops.

@@ -49,16 +49,33 @@ pub fn read(path: &Path) -> Result<RegistryHandover, Failure> {
     Ok(RegistryHandover {
         history: stored.history,
         topic: stored.topic,
+        outdated_file: None,
     })
 }
 
-pub fn write(path: &Path, history: SchemaHistory, topic: Option<TopicId>) -> io::Result<()> {
+pub fn write(path: &Path, history: SchemaHistory, topic: Option<TopicId>) -> Result<(), Failure> {
     let stored = SchemaHistoryFile {
         version: FILE_VERSION,
         topic,
         history,
     };
+    write_if_changed(path, &stored).map_err(|error| {
+        Failure::new(
+            "REGISTRY_FAILED",
+            format!("cannot store the schema ids in {}: {error}", path.display()),
+            "Make room on the disk, or make the file writable",
+        )
+    })
+}
+
+fn write_if_changed(path: &Path, stored: &SchemaHistoryFile) -> io::Result<()> {
+    // A full disk must not prevent a reset if the file already has every id.
+    let bytes = serde_json::to_vec(stored)?;
+    if read_regular(path, MAX_FILE_BYTES).is_ok_and(|old| old == bytes) {
+        return Ok(());
+    }
+
     let mut file = AtomicFile::create(path, true)?;
-    file.write_all(&serde_json::to_vec(&stored)?)?;
+    file.write_all(&bytes)?;
     file.finish()
 }

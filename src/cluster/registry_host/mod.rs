@@ -136,6 +136,12 @@ impl RegistryHost {
         let mut results = Vec::new();
         match (message, &mut self.running) {
             (RegistryMessage::Resume(fallback_port), None) => self.resume(fallback_port, listeners),
+            (RegistryMessage::Reload(_, reply), None) => {
+                if let Err(failure) = self.save_handover() {
+                    // The reset may have ended.
+                    let _ = reply.send(failure);
+                }
+            }
             (RegistryMessage::Resume(_), Some(_)) | (_, None) => {}
             (RegistryMessage::Contents(snapshot), Some(running)) => running.snapshot = snapshot,
             (RegistryMessage::Refusal(report), Some(_)) => {
@@ -213,6 +219,15 @@ impl RegistryHost {
             Ok(moved) => tracing::warn!("{}; using port {moved} for now", refusal.what),
             Err(failure) => tracing::warn!("the schema registry stays off: {}", failure.sentence()),
         }
+    }
+
+    /// Stores the history if the registry failed to when it stopped.
+    fn save_handover(&mut self) -> Result<(), Failure> {
+        if let Some(path) = &self.handover.outdated_file {
+            history_file::write(path, self.handover.history.clone(), self.handover.topic)?;
+        }
+        self.handover.outdated_file = None;
+        Ok(())
     }
 
     fn save_port(&self, port: Option<u16>) {

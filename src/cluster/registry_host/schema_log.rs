@@ -24,6 +24,7 @@ use klar_model::{
 use klar_protocol::ErrorCode;
 use klar_protocol::records::MAX_DECOMPRESSED_BYTES;
 use klar_registry::{EncodedRecord, MAX_RECORD_BYTES, SchemaRegistry};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::history_file;
@@ -73,6 +74,8 @@ pub struct SchemaLog<'a> {
     /// `None` if nothing of the cluster is kept.
     history_path: Option<PathBuf>,
     is_history_saved: bool,
+    /// Why the last attempt to store the history failed.
+    history_failure: Option<Failure>,
     /// A topic that a broker may still report, although it is deleted.
     deleted: Option<TopicId>,
     /// An earlier write, of this registry or of its predecessor, may still appear in the log.
@@ -143,28 +146,62 @@ impl<'a> SchemaLog<'a> {
             position: Offset::ZERO,
             last_topic,
             history_path,
-            is_history_saved: true,
+            // The registry that ran before this one may have failed to store it.
+            is_history_saved: last_topic.is_none(),
+            history_failure: None,
             deleted: None,
             is_in_doubt: true,
             recent_writes: VecDeque::new(),
         }
     }
 
-    /// Writes the history to its file if it has changed. After a failure, the next change tries again.
+    /// Writes the history to its file if it has changed, or if the last attempt failed.
     pub fn save_history(&mut self) {
-        let was_saved = std::mem::replace(&mut self.is_history_saved, true);
-        if !was_saved && let Some(path) = &self.history_path {
-            let history = self.registry.borrow().history();
-            if let Err(error) = history_file::write(path, history, self.last_topic) {
-                tracing::warn!("cannot store the schema ids in {}: {error}", path.display());
-            }
+        let Some(path) = &self.history_path else {
+            return;
+        };
+        if self.is_history_saved {
+            return;
         }
+
+        let history = self.registry.borrow().history();
+        let failure = history_file::write(path, history, self.last_topic).err();
+        if let (Some(failure), None) = (&failure, &self.history_failure) {
+            tracing::warn!("{}", failure.sentence());
+        }
+        self.is_history_saved = failure.is_none();
+        self.history_failure = failure;
+    }
+
+    /// Stores the history now. Sends the failure if that is impossible, and otherwise drops the sender.
+    pub fn confirm_history(&mut self, reply: oneshot::Sender<Failure>) {
+        self.save_history();
+        if let Some(failure) = &self.history_failure {
+            // The reset may have ended.
+            let _ = reply.send(failure.clone());
+        }
+    }
+
+    /// Why the history still cannot be stored after a failure.
+    pub fn retry_history(&mut self) -> Option<&Failure> {
+        if self.history_failure.is_some() {
+            self.save_history();
+        }
+        self.history_failure.as_ref()
     }
 
     pub fn handover(&mut self) -> Box<RegistryHandover> {
         self.save_history();
-        let (history, topic) = (self.registry.borrow().history(), self.last_topic);
-        Box::new(RegistryHandover { history, topic })
+        let outdated_file = if self.is_history_saved {
+            None
+        } else {
+            self.history_path.clone()
+        };
+        Box::new(RegistryHandover {
+            history: self.registry.borrow().history(),
+            topic: self.last_topic,
+            outdated_file,
+        })
     }
 
     /// Empties the registry at once if its state comes from this topic, and never reads the topic again.

@@ -51,8 +51,8 @@ pub struct RegistryService {
 
 pub struct ReloadRequest {
     pub deleted: Option<TopicId>,
-    /// Dropped when the registry has read its topic, or has given up.
-    pub reloaded: oneshot::Sender<()>,
+    /// Dropped when the registry has read its topic, or has given up. It gets a failure if the history cannot be stored.
+    pub reloaded: oneshot::Sender<Failure>,
 }
 
 type QueuedWrite = (RestRequest, oneshot::Sender<RestResponse>);
@@ -99,7 +99,10 @@ impl RegistryService {
             tokio::select! {
                 loaded = log.load() => break loaded?,
                 reload = self.reloads.recv() => match reload {
-                    Some(reload) => log.forget_topic(reload.deleted),
+                    Some(reload) => {
+                        log.forget_topic(reload.deleted);
+                        log.confirm_history(reload.reloaded);
+                    }
                     None => return Ok(log.handover()),
                 },
             }
@@ -220,12 +223,13 @@ async fn follow(
     log: &mut SchemaLog<'_>,
     registry: &RefCell<SchemaRegistry>,
     writes: &mut mpsc::Receiver<QueuedWrite>,
-    reloaded: Option<oneshot::Sender<()>>,
+    reloaded: Option<oneshot::Sender<Failure>>,
 ) {
-    if let Some(_reloaded) = reloaded
-        && let Err(failure) = log.load().await
-    {
-        tracing::warn!("{}", failure.sentence());
+    if let Some(reloaded) = reloaded {
+        if let Err(failure) = log.load().await {
+            tracing::warn!("{}", failure.sentence());
+        }
+        log.confirm_history(reloaded);
     }
     loop {
         match timeout(POLL_INTERVAL, writes.recv()).await {
@@ -260,6 +264,10 @@ async fn write(
     log.prepare_write().await?;
     let decision = decide(registry, request);
     if !decision.records.is_empty() {
+        // An id that the file lacks could go to another schema after a restart.
+        if let Some(failure) = log.retry_history() {
+            return Ok(RestError::new(RestError::STORE_FAILED, failure.sentence()).into());
+        }
         log.append(decision.records).await?;
     }
     Ok(decision.response)

@@ -242,6 +242,39 @@ fn a_retired_id_keeps_its_schema_after_a_restart() -> Result<(), ClusterError> {
 }
 
 #[test]
+fn no_id_is_retired_or_assigned_while_the_history_cannot_be_stored() -> Result<(), ClusterError> {
+    for is_on_at_reset in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let cluster = open_kept(dir.path())?;
+        let url = cluster.start_registry()?;
+        let file = dir.path().join("schema-history.json");
+        std::fs::remove_file(&file).unwrap();
+        std::fs::create_dir(&file).unwrap();
+        assert_eq!(register(&url, "payment"), 1);
+        if !is_on_at_reset {
+            cluster.run(Command::Registry(RegistryCommand::Stop))?;
+        }
+
+        let error = cluster.reset().unwrap_err().to_string();
+        assert!(error.contains("schema-history.json"), "{error}");
+        assert!(cluster.snapshot()?.topic(SCHEMAS_TOPIC).is_some());
+        if is_on_at_reset {
+            let (status, body) = call(&url, "POST /subjects/a/versions", &record_named("a"));
+            assert_eq!(status, 500, "{body}");
+        }
+
+        std::fs::remove_dir(&file).unwrap();
+        cluster.reset()?;
+        drop(cluster);
+
+        let cluster = open_kept(dir.path())?;
+        let url = cluster.start_registry()?;
+        assert_eq!(register_with_retries(&url, "refund"), 2);
+    }
+    Ok(())
+}
+
+#[test]
 fn the_frozen_history_is_read_and_a_damaged_one_keeps_the_registry_off() -> Result<(), ClusterError>
 {
     let frozen = include_str!("../../../tests/released/schema-history-1/schema-history.json");

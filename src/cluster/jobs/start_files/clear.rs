@@ -28,6 +28,10 @@ pub async fn clear(
     report: &mut StartFileReport,
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let mut snapshot = clear_faults(context, report).await?;
+    // Once `_schemas` is deleted, only the history's file keeps its ids from other schemas after a restart.
+    if snapshot.data_dir.is_some() && snapshot.topic(SCHEMAS_TOPIC).is_some() {
+        await_fresh_registry(context, None).await?;
+    }
     if !snapshot.loading.is_empty() {
         // The groups that are known are deleted even if others never load.
         let are_loaded = |snapshot: &ClusterSnapshot| snapshot.loading.is_empty();
@@ -80,7 +84,8 @@ pub async fn clear(
         .wait_until("the topics to be deleted", are_gone)
         .await?;
     let schemas = snapshot.topic(SCHEMAS_TOPIC).map(|topic| topic.id);
-    await_fresh_registry(context, schemas.filter(|id| gone.contains(id))).await;
+    // The ids were stored above, so a failure to store them as retired loses nothing.
+    _ = await_fresh_registry(context, schemas.filter(|id| gone.contains(id))).await;
     if let Err(failure) = context.run(Command::Traffic(TrafficCommand::Clear)).await {
         report.fail("the traffic", failure);
     }

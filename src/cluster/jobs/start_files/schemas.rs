@@ -150,9 +150,13 @@ pub async fn remove_subjects(
     }
 }
 
-/// Waits until the registry, if it is on, has forgotten the deleted `_schemas` and loaded the present one.
-pub async fn await_fresh_registry(context: &JobContext, deleted: Option<TopicId>) {
+/// Waits until the registry, if it is on, has forgotten the deleted `_schemas` and loaded the present one. Fails if
+/// the ids that it has given out cannot be stored.
+pub async fn await_fresh_registry(
+    context: &JobContext,
+    deleted: Option<TopicId>,
+) -> Result<(), Failure> {
     let reload = |reloaded| ClusterRequest::Registry(RegistryMessage::Reload(deleted, reloaded));
-    // Either way the sender is dropped, which is the signal.
-    call(&context.requests, reload).await;
+    // Dropping the sender is the signal of success.
+    call(&context.requests, reload).await.map_or(Ok(()), Err)
 }
