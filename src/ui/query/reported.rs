@@ -123,6 +123,11 @@ pub fn has_topic_list(snapshot: &ClusterSnapshot) -> bool {
     remote.is_none_or(|remote| remote.listed.is_some())
 }
 
+/// Whether klar's own brokers may lack topics that exist. One that has restarted learns them before it is unfenced.
+pub fn awaits_topics(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.remote.is_none() && !snapshot.brokers.iter().any(BrokerSnapshot::is_in_use)
+}
+
 /// What the user calls the cluster, or else its address.
 pub fn cluster_name(snapshot: &ClusterSnapshot) -> &str {
     let remote = snapshot.remote.as_ref();

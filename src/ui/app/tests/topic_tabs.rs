@@ -243,3 +243,27 @@ fn config_folds_what_klar_ignores_unless_it_is_searched_for() {
     type_over(&mut window, "Filter configs", "prealloc");
     window.get_by_label("Change preallocate");
 }
+
+#[test]
+fn a_topic_s_page_outlasts_a_restart_of_all_brokers_but_not_its_deletion() {
+    let fixture = Fixture::shop();
+    let mut window = on_overview(&fixture, SIZES[0]);
+
+    fixture.edit(|snapshot| {
+        snapshot.topics.clear();
+        snapshot.brokers[0].state = klar_model::BrokerState::Starting;
+    });
+    a_second_later(&mut window);
+    window.get_by_label("Waiting for the brokers to load their topics.");
+
+    fixture.edit(|_| {});
+    a_second_later(&mut window);
+    assert!(state(&mut window).shows_overview());
+
+    fixture.edit(|snapshot| {
+        snapshot.topics.retain(|topic| topic.name != "orders");
+        snapshot.brokers[0] = three_brokers::broker(&snapshot.brokers[0], 1);
+    });
+    a_second_later(&mut window);
+    assert_eq!(state(&mut window).location.open_topic, None);
+}

@@ -24,6 +24,7 @@ mod segments;
 
 use egui::Ui;
 use klar_query::{format, reported};
+use klar_widgets::placeholder;
 
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
@@ -69,6 +70,13 @@ impl MainView for TopicsView {
         let open = view.state.location.open_topic.clone();
         match open.as_deref().and_then(|name| view.topic(name)) {
             Some(topic) => self.page.draw(ui, view, &topic),
+            None if open.is_some()
+                && view.present.is_none()
+                && reported::awaits_topics(view.snapshot) =>
+            {
+                self.page.on_hidden(view);
+                placeholder(ui, "Waiting for the brokers to load their topics.", None);
+            }
             None => {
                 // If the open topic was deleted, go back to the list. In a past snapshot the topic may not exist yet,
                 // so its page stays open until the user returns to the present.
