@@ -136,6 +136,7 @@ fn a_window_reopens_with_its_page_filters_and_the_users_zoom() {
     // A missing topic leaves the list, and still opens if the cluster reports it a moment later.
     let late = shop::avro_shop();
     late.edit(|snapshot| snapshot.topics.retain(|topic| topic.name != "orders"));
+    register_broker(&late);
     let mut third = start(&late, home.path(), |_| {});
     assert_eq!(state(&mut third).location.open_topic, None);
     late.edit(|_| {});
