@@ -13,6 +13,8 @@ use std::ops::Range;
 
 use klar_decode::json_tokens;
 use klar_model::{PathStep, is_hidden, is_hidden_at};
+use unicode_properties::GeneralCategory::{EnclosingMark, NonspacingMark};
+use unicode_properties::UnicodeGeneralCategory as _;
 
 pub use self::compare::LineChange;
 use self::compare::TextComparison;
@@ -183,17 +185,16 @@ impl TextDocument {
 
 /// False for an unassigned code point, a noncharacter, and a combining mark that has nothing to combine with.
 fn has_glyph(character: char, previous: Option<char>) -> bool {
-    if character.escape_debug().len() == 1 {
-        return true;
+    let is_mark = matches!(character.general_category(), NonspacingMark | EnclosingMark);
+    if !is_mark {
+        return character.escape_debug().len() == 1;
     }
 
     // A keycap follows the emoji selector.
-    let has_base = previous.is_some_and(|base| {
+    previous.is_some_and(|base| {
         let is_symbol = !base.is_ascii() && !base.is_whitespace() && !is_hidden(base);
         base.is_ascii_alphanumeric() || is_symbol || base == '\u{fe0f}'
-    });
-    // In a string, `escape_debug` keeps a mark that does not come first.
-    has_base && format!("a{character}").escape_debug().count() == 2
+    })
 }
 
 /// Turns `\u00f8` into `ø`, since Python and PHP escape everything beyond ASCII. Invisible characters stay escaped.
