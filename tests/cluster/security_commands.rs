@@ -69,6 +69,18 @@ fn an_acl_holds_on_every_broker_when_the_command_returns() {
 }
 
 #[test]
+fn no_acl_command_succeeds_while_it_leaves_open_what_should_be_closed() {
+    let klar = start("--brokers 1");
+    ctl(&klar, "topics create orders");
+    let deny = "acls add ANONYMOUS All --deny --topic orders";
+    assert!(stderr(&klar, deny, false).contains("would deny nothing"));
+
+    ctl(&klar, "acls on --deny-by-default");
+    ctl(&klar, "acls on --super-user admin");
+    assert!(is_denied(&klar.ready.bootstrap, "orders"));
+}
+
+#[test]
 fn a_user_who_may_write_nowhere_is_refused_by_the_topic() {
     let klar = start("--brokers 1");
     ctl(&klar, "topics create orders");

@@ -46,7 +46,7 @@ pub enum AclsCommand {
     },
     /// Print the smallest set of ACLs that covers what a principal has done
     Suggest(SuggestArguments),
-    /// Turn the authorizer on; a resource without ACLs stays open to everybody
+    /// Turn the authorizer on; a resource without ACLs stays as open or closed as it is
     On {
         /// Deny access to a resource without ACLs, as Kafka does by default
         #[arg(long)]
@@ -140,6 +140,10 @@ pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
             super_users,
         } => {
             let current = fetch_snapshot(dir)?.security.authorizer.clone();
+            // Turning it on again opens nothing that was closed.
+            let was_open = current
+                .as_ref()
+                .is_none_or(|on| on.allows_everyone_if_no_acl);
             let super_users = match current {
                 Some(current) if super_users.is_empty() => current.super_users,
                 _ => super_users.iter().map(|one| full_principal(one)).collect(),
@@ -147,7 +151,7 @@ pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
             SecurityCommand::SetAuthorizer {
                 settings: Some(AuthorizerSettings {
                     super_users,
-                    allows_everyone_if_no_acl: !deny_by_default,
+                    allows_everyone_if_no_acl: was_open && !deny_by_default,
                 }),
             }
         }
@@ -157,8 +161,16 @@ pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
 }
 
 fn add(dir: &Path, acls: Vec<AclBinding>) -> Result<(), CtlError> {
-    change(dir, SecurityCommand::CreateAcls { acls })?;
     let security = fetch_snapshot(dir)?.security;
+    let denies = acls.iter().any(|acl| acl.permission == AclPermission::Deny);
+    if denies && security.authorizer.is_none() {
+        return Err(CtlError::Usage(
+            "the authorizer is off, so this would deny nothing; run `klar ctl acls on` first"
+                .into(),
+        ));
+    }
+
+    change(dir, SecurityCommand::CreateAcls { acls })?;
     if security.authorizer.is_none() {
         eprintln!("{}", authorizer_sentence(&security));
     }
