@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_model::{ClusterSnapshot, Command, CommandId, Durability, SnapshotFocus};
+use klar_model::{ClusterSnapshot, Command, CommandId, Durability, RegistryCommand, SnapshotFocus};
 use klar_source::remote::PracticeCluster;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
@@ -59,7 +59,11 @@ impl SnapshotSource for PracticeSource {
         self.live.set_focus(focus);
     }
 
-    fn send(&self, command: Command) -> Option<CommandId> {
+    fn send(&self, mut command: Command) -> Option<CommandId> {
+        // The usual port belongs to the user's registry.
+        if let Command::Registry(RegistryCommand::Start { port }) = &mut command {
+            port.get_or_insert(0);
+        }
         self.live.send(command)
     }
 

@@ -1,6 +1,6 @@
 //! A lesson's use of ACLs. It turns the authorizer on if it is off, and has ACLs only on the stage's topic.
 //!
-//! The authorizer that it turns on allows everybody to use a resource without ACLs, so other clients notice nothing. The
+//! The authorizer that it turns on allows everybody to use a resource without ACLs. The
 //! settings of an authorizer that is already on are never changed.
 
 use std::collections::{BTreeMap, BTreeSet};

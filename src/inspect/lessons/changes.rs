@@ -78,7 +78,7 @@ impl ClusterChanges {
     }
 
     /// Whether it has ended or paused this broker.
-    pub fn has_hit(&self, broker: BrokerId) -> bool {
+    pub fn has_disrupted(&self, broker: BrokerId) -> bool {
         self.wanted_down.contains_key(&broker)
     }
 }

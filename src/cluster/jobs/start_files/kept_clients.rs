@@ -2,7 +2,7 @@
 //! that were still running.
 //!
 //! Each is kept as its table of a start file. So a client that no start file can describe is left out, such as one that acts
-//! as a user. So are producers of a fixed number of records, and all clients of a lesson's topics.
+//! as a user. So are producers of a fixed number of records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,7 @@ use klar_lessons::StoredQuestion;
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClusterSnapshot, Command, CommandId, ConsumerSnapshot, CreatedResources, EventKind, KeptClient,
-    LESSON_START_FILE_PREFIX, ShareCommand, ShareConsumerSnapshot, StartConsumersRequest,
-    consumer_title, producer_title,
+    ShareCommand, ShareConsumerSnapshot, StartConsumersRequest, consumer_title, producer_title,
 };
 use klar_start_file::{StartFile, StartShareConsumers};
 
@@ -317,7 +316,7 @@ fn kept_share_consumer(
     )
 }
 
-/// Returns `None` if one of the topics is missing, or is a lesson's.
+/// Returns `None` if one of the topics is missing.
 fn running_client(
     snapshot: &ClusterSnapshot,
     id: OwnClientId,
@@ -328,11 +327,7 @@ fn running_client(
 ) -> Option<RunningClient> {
     let with_id = |name: &String| Some((name.clone(), snapshot.topic(name)?.id));
     let topics: BTreeMap<_, _> = topics.iter().map(with_id).collect::<Option<_>>()?;
-
-    let made = snapshot.made.iter();
-    let lessons = made.filter(|made| made.name.starts_with(LESSON_START_FILE_PREFIX));
-    let mut of_lessons = lessons.flat_map(|made| &made.topics);
-    if topics.is_empty() || of_lessons.any(|(name, id)| topics.get(name) == Some(id)) {
+    if topics.is_empty() {
         return None;
     }
 

@@ -108,9 +108,9 @@ impl KeptDemos {
         self.contents.groups.as_ref()
     }
 
-    /// Writes the file if the groups have changed.
+    /// Writes the file if the groups have changed, or if the last write failed.
     pub fn save_groups(&mut self, groups: &OwnGroups) -> io::Result<()> {
-        if self.groups() == Some(groups) {
+        if self.groups() == Some(groups) && self.is_written {
             return Ok(());
         }
 

@@ -85,7 +85,7 @@ impl StartFileRunner {
         if let Some(own) = &mut self.own_groups {
             own.observe(snapshot);
             if let Some(kept) = &mut self.kept_demos {
-                // After a failure, the next job tries again.
+                // After a failure, the next snapshot tries again.
                 _ = kept.save_groups(own);
             }
         }
@@ -151,8 +151,8 @@ pub async fn classify_groups(
     // A group that is still being loaded would seem to have no offsets.
     let is_trusted = |name: &str| known.is_none_or(|known| known.contains(name));
     let are_trusted = names.iter().all(|name| is_trusted(name));
-    let can_tell = |snapshot: &ClusterSnapshot| are_trusted || knows_groups(snapshot);
-    let snapshot = context.wait_until(LOADING_GROUPS, can_tell).await?;
+    let is_decidable = |snapshot: &ClusterSnapshot| are_trusted || knows_groups(snapshot);
+    let snapshot = context.wait_until(LOADING_GROUPS, is_decidable).await?;
 
     // A consumer that has only just started may be in no earlier snapshot.
     let mut running = OwnGroups::default();

@@ -21,7 +21,7 @@ pub enum CommandProperty {
     Destructive,
     /// It breaks brokers or links or changes the clock, which affects every user of the cluster.
     Disruptive,
-    /// A lesson may send it to its own topics, groups and clients, because removing those undoes it.
+    /// A lesson may send it to its own topics, groups and clients.
     LessonScoped,
     /// The window shows its result in place, as on a broker's card, so its success needs no notice.
     Quiet,

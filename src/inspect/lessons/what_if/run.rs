@@ -161,7 +161,10 @@ impl WhatIfRun {
         let is_shared = written.any(|used| *used.topic == *self.topic());
 
         fault.number > runner.first.event_number
-            && fault.brokers.iter().all(|id| runner.changes.has_hit(*id))
+            && fault
+                .brokers
+                .iter()
+                .all(|id| runner.changes.has_disrupted(*id))
             && fault
                 .lost
                 .iter()

@@ -125,12 +125,12 @@ impl ViewContext<'_> {
 
 /// Adds a command to those that one typed name confirms, or else replaces them.
 fn hold_command(held: &mut Vec<Command>, command: Command) {
-    held.retain(|earlier| are_of_one_series(earlier, &command));
+    held.retain(|earlier| share_confirmation(earlier, &command));
     held.push(command);
 }
 
 /// One hanging transaction takes one command for each of its partitions, and a group's restart one for each member.
-fn are_of_one_series(first: &Command, second: &Command) -> bool {
+fn share_confirmation(first: &Command, second: &Command) -> bool {
     if let Some((group, _)) = destructive::joined_group(first) {
         return destructive::joined_group(second).is_some_and(|(other, _)| other == group);
     }
