@@ -18,6 +18,7 @@ use klar_model::{UserPassword, one_line};
 
 use self::security::EXTRA_JVM_OPTIONS;
 use super::initial_topics::{self, CREATE_TOPICS, InitialTopic};
+use super::unmet_settings::why_misnamed;
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
@@ -102,6 +103,9 @@ impl EnvironmentConfig {
         // Other programs use this name, too, so it gets no warning.
         environment.unread.remove(EXTRA_JVM_OPTIONS);
         for variable in std::mem::take(&mut environment.unread).into_keys() {
+            if let Some(why) = config_name(&variable).and_then(|name| why_misnamed(&name)) {
+                return Err(format!("{variable}: {why}"));
+            }
             environment.ignore(IgnoreReason::Unknown, variable);
         }
         Ok(environment)

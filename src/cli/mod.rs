@@ -93,7 +93,7 @@ struct CliArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     config: Option<PathBuf>,
     /// Replay a recording saved from klar's window; starts no broker
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "plain_registry", "start", "racks", "strict", "secure", "no_login", "saved"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "plain_registry", "start", "racks", "strict", "secure", "no_login", "allow_deletion", "saved"])]
     replay: Option<PathBuf>,
     /// Show the reason for a failed start in a window; the desktop entry passes this
     #[cfg(feature = "window")]

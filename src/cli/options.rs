@@ -216,10 +216,10 @@ impl GlobalOptions {
             is_secure: self.secure,
             has_no_login: self.no_login,
             has_plain_registry: self.plain_registry,
-            is_unlisted: false,
             cluster_id: environment.cluster_id,
             origins,
             start_file_has_authorizer: file.security.authorizer.is_some(),
+            ..StartExtras::default()
         };
         Ok(StartRequest {
             config,

@@ -216,15 +216,12 @@ pub fn start_on(
 /// Fails if the brokers' new settings would delete what the last run would have kept.
 fn refuse_deleting_settings(request: &StartRequest) -> Result<(), LaunchError> {
     let change = CleanupChange::of(&request.config).map_err(|error| error.to_string())?;
-    let Some(CleanupChange { unchanged, command }) = change else {
+    let Some(change) = change else {
         return Ok(());
     };
 
-    // Only running brokers can count the records, and with the new settings they would begin to delete them.
-    let mut extras = request.extras.clone();
-    extras.is_unlisted = true;
-    let cluster = Cluster::start_with(unchanged, PortChoice::Temporary, &extras)?;
-    let loss = deletion_preview::describe(&command, || cluster.snapshot());
+    let cluster = change.start_trial()?;
+    let loss = deletion_preview::describe(&change.command, || cluster.snapshot());
     match loss.map_err(|error| error.to_string())? {
         Some(loss) => Err(format!("the new settings {loss}; {ALLOW_DELETION_ADVICE}").into()),
         None => Ok(()),

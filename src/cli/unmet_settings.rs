@@ -52,6 +52,11 @@ fn why_unmet(name: &str, value: &str, implied_dir: Option<&Path>) -> Option<Stri
         ));
     }
 
+    why_misnamed(name)
+}
+
+/// Why a name is refused that only resembles a setting which guards records or access.
+pub fn why_misnamed(name: &str) -> Option<String> {
     if is_broker_config(name) {
         return None;
     }

@@ -25,6 +25,7 @@
 mod aliases;
 mod blocking;
 mod brokers;
+mod cleanup_change;
 mod client_processes;
 pub mod clients;
 mod command_result;
@@ -59,6 +60,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+pub use cleanup_change::CleanupChange;
 pub use client_processes::processes_of;
 pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
 #[doc(inline)]
@@ -68,7 +70,6 @@ pub use link::ClusterLink;
 use link::ClusterRequest;
 pub use link::stopping_failure;
 pub use listeners::SETTINGS as LISTENER_SETTINGS;
-pub use remembered_settings::CleanupChange;
 pub use signals::ShutdownSignals;
 pub use start::StartError;
 
@@ -162,6 +163,8 @@ pub struct StartExtras {
     pub start_file_has_authorizer: bool,
     /// Keeps the cluster out of [`discovery::running_clusters`], so that only `--data-dir` reaches it.
     pub is_unlisted: bool,
+    /// The cluster only counts records for a [`CleanupChange`], so its settings are neither remembered nor reported.
+    pub is_trial: bool,
 }
 
 impl StartExtras {

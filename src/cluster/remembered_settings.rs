@@ -14,12 +14,13 @@ use std::path::Path;
 use klar_base::ids::BrokerId;
 use klar_broker::BrokerSettings;
 use klar_broker::security_configs::AUTHORIZER_CLASS_NAME;
-use klar_model::configs::{list_elements, topic_config_def};
-use klar_model::{AuthorizerSettings, Command, Durability, STANDARD_AUTHORIZER, one_line};
+use klar_model::configs::list_elements;
+use klar_model::{AuthorizerSettings, Durability, STANDARD_AUTHORIZER, one_line};
 use klar_os::{AtomicFile, read_regular, with_path};
-use klar_storage::{BrokerRoster, Disk as _, RealDisk};
+use klar_storage::{Disk as _, RealDisk};
 use serde::{Deserialize, Serialize};
 
+use crate::cleanup_change::cleanup_defaults;
 use crate::{ClusterConfig, StartExtras};
 
 const FILE_NAME: &str = "settings.json";
@@ -33,7 +34,7 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 enum KeepingValues {
     /// Those above this default, and negative ones, which mean no limit.
     Above(i64),
-    False,
+    Only(&'static str),
     PoliciesWithoutDelete,
 }
 
@@ -47,13 +48,14 @@ const KEEPING_SETTINGS: &[&[(&str, KeepingValues)]] = &[
         ("log.retention.hours", KeepingValues::Above(7 * 24)),
     ],
     &[("log.cleanup.policy", KeepingValues::PoliciesWithoutDelete)],
-    &[("log.cleaner.enable", KeepingValues::False)],
+    &[("log.message.timestamp.type", KeepingValues::Only("LogAppendTime"))],
+    &[("log.cleaner.enable", KeepingValues::Only("false"))],
     &[("log.cleaner.delete.retention.ms", KeepingValues::Above(DAY_MS))],
     &[("log.cleaner.min.compaction.lag.ms", KeepingValues::Above(0))],
     &[("offsets.retention.minutes", KeepingValues::Above(7 * 24 * 60))],
     &[("producer.id.expiration.ms", KeepingValues::Above(DAY_MS))],
     &[("transactional.id.expiration.ms", KeepingValues::Above(7 * DAY_MS))],
-    &[("delete.topic.enable", KeepingValues::False)],
+    &[("delete.topic.enable", KeepingValues::Only("false"))],
 ];
 
 impl KeepingValues {
@@ -63,7 +65,7 @@ impl KeepingValues {
             KeepingValues::Above(default) => value
                 .parse::<i64>()
                 .is_ok_and(|number| number < 0 || number > default),
-            KeepingValues::False => value.eq_ignore_ascii_case("false"),
+            KeepingValues::Only(keeping) => value.eq_ignore_ascii_case(keeping),
             KeepingValues::PoliciesWithoutDelete => {
                 !list_elements(value).any(|policy| policy == "delete")
             }
@@ -85,74 +87,6 @@ const NOTHING_REMEMBERED: RememberedSettings = RememberedSettings {
     authorizer: None,
     cleanup: BTreeMap::new(),
 };
-
-/// A start whose retention or cleanup policy is not that of the last run.
-pub struct CleanupChange {
-    /// The same start with the last run's values.
-    pub unchanged: ClusterConfig,
-    /// What would give that cluster the new ones.
-    pub command: Command,
-}
-
-impl CleanupChange {
-    /// `None` if nothing changes, or if the start finds no records of an earlier run.
-    ///
-    /// # Errors
-    /// The file of the remembered settings cannot be read.
-    pub fn of(config: &ClusterConfig) -> io::Result<Option<CleanupChange>> {
-        let Some(dir) = &config.data_dir else {
-            return Ok(None);
-        };
-        let roster = BrokerRoster::load(&mut RealDisk::default(), dir);
-        let has_run = roster.is_ok_and(|roster| roster.is_some());
-        if config.durability == Durability::Memory || !has_run {
-            return Ok(None);
-        }
-
-        let remembered = read(dir)?;
-        let mut named: BTreeMap<String, String> = config.settings.iter().cloned().collect();
-        named.extend(settings_to_recall(&remembered.settings, &named));
-        let cleanup = cleanup_defaults(&named);
-        // A default that is no longer named keeps at least as much as before.
-        let is_known = |(name, value)| remembered.cleanup.get(name) == Some(value);
-        if cleanup.iter().all(is_known) {
-            return Ok(None);
-        }
-
-        let mut unchanged = config.clone();
-        let is_cleanup = |name: &str| cleanup_synonyms().flatten().any(|(one, _)| *one == name);
-        unchanged.settings.retain(|(name, _)| !is_cleanup(name));
-        unchanged.settings.extend(remembered.cleanup);
-
-        let configs = cleanup.into_iter().map(|(name, value)| (name, Some(value)));
-        let command = Command::AlterBrokers {
-            configs: configs.collect(),
-        };
-        Ok(Some(CleanupChange { unchanged, command }))
-    }
-}
-
-/// For each topic configuration that decides which records stay, the broker settings behind it, with their factors.
-fn cleanup_synonyms() -> impl Iterator<Item = &'static [(&'static str, i64)]> {
-    let configs = ["retention.ms", "retention.bytes", "cleanup.policy"].into_iter();
-    configs
-        .filter_map(topic_config_def)
-        .map(|config| config.falls_back_to)
-}
-
-/// The values that `named` gives those configurations, each under the name of its first setting.
-fn cleanup_defaults(named: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let default_of = |synonyms: &[(&str, i64)]| {
-        let mut given = synonyms.iter();
-        let (value, factor) = given.find_map(|(name, factor)| Some((named.get(*name)?, factor)))?;
-        let value = match value.trim().parse::<i64>() {
-            Ok(number) => number.saturating_mul(*factor).max(-1).to_string(),
-            Err(_) => value.clone(),
-        };
-        Some((synonyms[0].0.to_owned(), value))
-    };
-    cleanup_synonyms().filter_map(default_of).collect()
-}
 
 /// Adds the remembered settings for which this start names no new value.
 pub fn recall(dir: &Path, config: &mut ClusterConfig, extras: &StartExtras) -> io::Result<()> {
@@ -178,9 +112,14 @@ pub fn recall(dir: &Path, config: &mut ClusterConfig, extras: &StartExtras) -> i
     Ok(())
 }
 
+/// The last run's [`cleanup_defaults`].
+pub fn last_cleanup_defaults(dir: &Path) -> io::Result<BTreeMap<String, String>> {
+    Ok(read(dir)?.cleanup)
+}
+
 /// Replaces what is remembered by the settings of a run whose brokers are about to start.
-pub fn store(dir: &Path, config: &ClusterConfig) -> io::Result<()> {
-    if config.durability == Durability::Memory {
+pub fn store(dir: &Path, config: &ClusterConfig, extras: &StartExtras) -> io::Result<()> {
+    if config.durability == Durability::Memory || extras.is_trial {
         return Ok(());
     }
     let named: BTreeMap<String, String> = config.settings.iter().cloned().collect();
@@ -336,7 +275,7 @@ mod tests {
             }
             let named = config.settings.len();
             recall(dir.path(), &mut config, extras).unwrap();
-            store(dir.path(), &config).unwrap();
+            store(dir.path(), &config, extras).unwrap();
             recalled = config.settings.split_off(named);
         }
         let recalled = recalled
@@ -368,6 +307,7 @@ mod tests {
             "log.cleanup.policy=compact",
             "log.cleanup.policy=",
             "log.cleaner.enable=false",
+            "log.message.timestamp.type=LogAppendTime",
             "offsets.retention.minutes=20000",
         ] {
             assert_eq!(recalled_after(&[setting, "", ""], &extras), setting);

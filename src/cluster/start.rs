@@ -107,6 +107,9 @@ impl Drop for LockedDataDir {
 
 /// Warns about each setting that klar accepts but ignores or replaces.
 fn warn_ignored_settings(settings: &[(String, String)], plan: &ListenerPlan, extras: &StartExtras) {
+    if extras.is_trial {
+        return;
+    }
     let is_strict = asks_for_strict(settings.iter().map(|(name, value)| (name, value)));
     let names = settings.iter().map(|(name, _)| name.as_str());
     let unused = names
@@ -244,7 +247,7 @@ fn start_brokers(
         dir: locked_dir.dir.clone(),
         durability: config.durability,
     };
-    remembered_settings::store(&locked_dir.dir, &config)?;
+    remembered_settings::store(&locked_dir.dir, &config, extras)?;
     for (id, listening) in listeners {
         brokers.launch(id, listening, usize::from(count))?;
     }

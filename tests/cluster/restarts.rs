@@ -75,6 +75,19 @@ fn a_shorter_retention_that_deletes_nothing_needs_no_confirmation() {
 }
 
 #[test]
+fn a_misnamed_variable_for_retention_stops_the_start() {
+    let mut serve = command();
+    serve.args(["serve", "--ephemeral"]).args(ONE_BROKER);
+    let output = serve
+        .env("KAFKA_LOG_RETENTION_DAYS", "365")
+        .output()
+        .unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success(), "{error}");
+    assert!(error.contains("did you mean log.retention.ms?"), "{error}");
+}
+
+#[test]
 fn the_authorizer_stays_on_until_it_is_turned_off() {
     let dir = fresh_dir();
     let klar = start(dir.path(), &[]);
@@ -113,4 +126,22 @@ fn the_frozen_sample_is_read_and_a_damaged_or_newer_file_stops_the_start() {
     let klar = start(dir.path(), &[]);
     assert_eq!(authorizer(&klar)["super_users"], json!(["User:admin"]));
     assert_eq!(fs::read_to_string(&file).unwrap(), sample);
+}
+
+#[test]
+fn counting_the_records_for_a_new_setting_changes_nothing_that_is_remembered() {
+    let dir = fresh_dir();
+    let hour = ["--set", "log.retention.hours=1"];
+    let forever = ["--set", "log.retention.ms=-1"];
+    let mut klar = start(dir.path(), &[hour, forever].concat());
+    ctl(
+        &klar,
+        "produce ledger --value old --timestamp 2020-01-01T00:00:00Z",
+    );
+    klar.terminate();
+
+    let size = ["--set", "log.retention.bytes=10000000000"];
+    let klar = start(dir.path(), &[hour, size].concat());
+    ctl(&klar, "topics apply-retention ledger");
+    assert!(ctl(&klar, "consume ledger").contains("old"));
 }
