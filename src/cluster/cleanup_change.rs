@@ -6,21 +6,11 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use klar_model::configs::topic_config_def;
 use klar_model::{Command, Durability};
 use klar_storage::{BrokerRoster, RealDisk};
 
-use crate::{
-    Cluster, ClusterConfig, LISTENER_SETTINGS, PortChoice, StartError, StartExtras,
-    remembered_settings,
-};
-
-/// The topic configurations that decide which records stay, each with the value that keeps everything.
-const CLEANUP_CONFIGS: [(&str, &str); 3] = [
-    ("retention.ms", "-1"),
-    ("retention.bytes", "-1"),
-    ("cleanup.policy", ""),
-];
+use crate::remembered_settings::{self, CLEANUP_CONFIGS, broker_default};
+use crate::{Cluster, ClusterConfig, LISTENER_SETTINGS, PortChoice, StartError, StartExtras};
 
 pub struct CleanupChange {
     trial: ClusterConfig,
@@ -84,29 +74,4 @@ impl CleanupChange {
         };
         Cluster::start_with(self.trial.clone(), PortChoice::Temporary, &extras)
     }
-}
-
-/// The brokers' defaults that `named` sets for retention and the cleanup policy.
-pub fn cleanup_defaults(named: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let configs = CLEANUP_CONFIGS.into_iter();
-    configs
-        .filter_map(|(topic_config, _)| broker_default(named, topic_config))
-        .collect()
-}
-
-/// The default that `named` sets for a topic configuration, as a value of the synonym that overrides the others.
-fn broker_default(
-    named: &BTreeMap<String, String>,
-    topic_config: &str,
-) -> Option<(String, String)> {
-    let synonyms = topic_config_def(topic_config)?.falls_back_to;
-    let (value, factor) = synonyms
-        .iter()
-        .find_map(|(name, factor)| Some((named.get(*name)?, factor)))?;
-
-    let value = match value.trim().parse::<i64>() {
-        Ok(number) => number.saturating_mul(*factor).max(-1).to_string(),
-        Err(_) => value.clone(),
-    };
-    Some((synonyms[0].0.to_owned(), value))
 }

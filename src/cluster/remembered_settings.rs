@@ -14,13 +14,12 @@ use std::path::Path;
 use klar_base::ids::BrokerId;
 use klar_broker::BrokerSettings;
 use klar_broker::security_configs::AUTHORIZER_CLASS_NAME;
-use klar_model::configs::list_elements;
+use klar_model::configs::{list_elements, topic_config_def};
 use klar_model::{AuthorizerSettings, Durability, STANDARD_AUTHORIZER, one_line};
 use klar_os::{AtomicFile, read_regular, with_path};
 use klar_storage::{Disk as _, RealDisk};
 use serde::{Deserialize, Serialize};
 
-use crate::cleanup_change::cleanup_defaults;
 use crate::{ClusterConfig, StartExtras};
 
 const FILE_NAME: &str = "settings.json";
@@ -28,6 +27,13 @@ const FILE_VERSION: u32 = 1;
 const MAX_FILE_BYTES: usize = 4 * 1024 * 1024;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// The topic configurations that decide which records stay, each with the value that keeps everything.
+pub const CLEANUP_CONFIGS: [(&str, &str); 3] = [
+    ("retention.ms", "-1"),
+    ("retention.bytes", "-1"),
+    ("cleanup.policy", ""),
+];
 
 /// The values of a setting that keep something which its default would delete.
 #[derive(Clone, Copy)]
@@ -112,7 +118,7 @@ pub fn recall(dir: &Path, config: &mut ClusterConfig, extras: &StartExtras) -> i
     Ok(())
 }
 
-/// The last run's [`cleanup_defaults`].
+/// The defaults that the last run had for [`CLEANUP_CONFIGS`].
 pub fn last_cleanup_defaults(dir: &Path) -> io::Result<BTreeMap<String, String>> {
     Ok(read(dir)?.cleanup)
 }
@@ -146,6 +152,31 @@ pub fn store_authorizer(
         return Ok(());
     }
     update(dir, |remembered| remembered.authorizer = authorizer)
+}
+
+/// The brokers' defaults that `named` sets for retention and the cleanup policy.
+fn cleanup_defaults(named: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let configs = CLEANUP_CONFIGS.into_iter();
+    configs
+        .filter_map(|(topic_config, _)| broker_default(named, topic_config))
+        .collect()
+}
+
+/// The default that `named` sets for a topic configuration, as a value of the synonym that overrides the others.
+pub fn broker_default(
+    named: &BTreeMap<String, String>,
+    topic_config: &str,
+) -> Option<(String, String)> {
+    let synonyms = topic_config_def(topic_config)?.falls_back_to;
+    let (value, factor) = synonyms
+        .iter()
+        .find_map(|(name, factor)| Some((named.get(*name)?, factor)))?;
+
+    let value = match value.trim().parse::<i64>() {
+        Ok(number) => number.saturating_mul(*factor).max(-1).to_string(),
+        Err(_) => value.clone(),
+    };
+    Some((synonyms[0].0.to_owned(), value))
 }
 
 fn settings_to_remember(named: &BTreeMap<String, String>) -> BTreeMap<String, String> {
