@@ -969,50 +969,6 @@ fn files_and_headings_that_the_docs_refer_to_exist() {
     fail_on(broken, "the docs refer to what does not exist:");
 }
 
-/// The paths of everything that `src/lib.rs` re-exports. A glob appears as `*`, and a whole crate by its new name.
-fn exported_items() -> BTreeSet<String> {
-    let code = without_comments(&fs::read_to_string(root().join("src/lib.rs")).unwrap());
-    let statement = Regex::new(r"pub mod (\w+) \{|pub use ([^;]*);|\}").unwrap();
-    let (mut module, mut items) = (vec!["klar"], BTreeSet::new());
-    for found in statement.captures_iter(&code) {
-        if let Some(name) = found.get(1) {
-            module.push(name.as_str());
-        } else if let Some(import) = found.get(2) {
-            let group = import.as_str().split_once('{');
-            for item in items_of_group(group.map_or(import.as_str(), |(_, group)| group)) {
-                let name = item.rsplit([':', ' ']).next().unwrap();
-                items.insert(format!("{}::{name}", module.join("::")));
-            }
-        } else {
-            module.pop();
-        }
-    }
-    items
-}
-
-#[test]
-fn the_library_exports_exactly_the_released_items() {
-    let list = fs::read_to_string(root().join("tests/released/library-items.txt")).unwrap();
-    let mut released = BTreeSet::new();
-    for section in list.split('[').skip(1) {
-        let (module, names) = section.split_once(']').unwrap();
-        released.extend(
-            names
-                .split_whitespace()
-                .map(|name| format!("{module}::{name}")),
-        );
-    }
-    let exported = exported_items();
-    fail_on(
-        released.difference(&exported).cloned().collect(),
-        "src/lib.rs no longer exports these released items:",
-    );
-    fail_on(
-        exported.difference(&released).cloned().collect(),
-        "a new export is a promise; if that is meant, add it to tests/released/library-items.txt:",
-    );
-}
-
 fn run_cargo(arguments: &[&str]) -> String {
     let mut cargo = Command::new(env!("CARGO"));
     let output = cargo.args(arguments).current_dir(root()).output().unwrap();

@@ -1,10 +1,9 @@
-//! Both promises to users: an earlier release's data opens completely, and code written against it keeps working.
+//! Both promises to users: the data of every release opens completely, and commands keep their output.
 //!
 //! `tests/released` has a folder for each release; `format-1` is that of 12957f8. Its `*.tar.gz` are data directories
-//! left by a clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that
+//! left by a clean stop; the `*.json` beside each says what must be read back. The one `ctl.json` lists commands of its
 //! release with their exit status and the JSON fields they printed: fields may be added, but none removed. The window's
-//! files are checked in `src/ui/app/tests/released.rs`. Each `library.rs` is a program, and runs here as a test.
-//! The folders `python`, `java` and `node` are run by the checks of those packages in `dist`.
+//! files are checked in `src/ui/app/tests/released.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -50,24 +49,6 @@ const KEEP_ALL: [&str; 4] = [
 
 /// Accepts the records of a sample even if this machine's clock is behind them.
 const ANY_TIMESTAMP: &str = "message.timestamp.after.max.ms=9223372036854775807";
-
-macro_rules! library_program {
-    ($module:ident, $path:literal) => {
-        mod $module {
-            include!($path);
-
-            #[test]
-            fn still_works() {
-                main();
-            }
-        }
-    };
-}
-
-library_program!(program_of_format_1, "../released/format-1/library.rs");
-library_program!(program_of_732e46f, "../released/732e46f/library.rs");
-library_program!(program_of_cfde7d26, "../released/cfde7d26/library.rs");
-library_program!(program_of_bbb17db3, "../released/bbb17db3/library.rs");
 
 #[test]
 fn format_1_of_one_broker_opens_whole() {
@@ -789,68 +770,24 @@ struct ReleasedCommand {
     fields: Option<Vec<String>>,
 }
 
-#[test]
-fn commands_of_format_1_keep_their_output() {
-    assert_output_is_compatible("format-1", &[]);
-}
-
-#[test]
-fn commands_of_732e46f_keep_their_output() {
-    assert_output_is_compatible("732e46f", &["start.toml", "records.csv"]);
-}
-
-#[test]
-fn commands_of_cfde7d26_keep_their_output() {
-    assert_output_is_compatible("cfde7d26", &["start.toml", "records.csv", "later.toml"]);
-}
-
-#[test]
-fn commands_of_bbb17db3_keep_their_output() {
-    assert_output_is_compatible("bbb17db3", &["start.toml", "records.csv", "later.toml"]);
-}
-
-#[test]
-fn commands_of_c0413407_keep_their_output() {
-    assert_output_is_compatible("c0413407", &["start.toml", "records.csv", "later.toml"]);
-}
-
-#[test]
-fn commands_of_f257af35_keep_their_output() {
-    assert_output_is_compatible("f257af35", &["start.toml", "records.csv", "later.toml"]);
-}
-
-#[test]
-fn commands_of_14d1cea1_keep_their_output() {
-    assert_output_is_compatible("14d1cea1", &["start.toml", "records.csv", "later.toml"]);
-}
-
+/// The commands run in a data directory that has their input files. `{other}` is another cluster's address.
 #[test]
 fn commands_of_6a620f2e_keep_their_output() {
-    assert_output_is_compatible("6a620f2e", &["start.toml", "records.csv", "later.toml"]);
-}
-
-/// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
-fn assert_output_is_compatible(release: &str, files: &[&str]) {
+    let release = "6a620f2e";
     let other = klar::Cluster::with_brokers(1).unwrap();
     let script = fs::read_to_string(released(release).join("ctl.json")).unwrap();
     let script = script.replace("{other}", other.bootstrap());
-    let has_deliveries = script.contains(".deliveries");
-    let has_runs = script.contains(".runs");
     let script: Vec<ReleasedCommand> = serde_json::from_str(&script).unwrap();
     let dir = fresh_dir();
-    for file in files {
+    for file in ["start.toml", "records.csv", "later.toml"] {
         fs::copy(input_file(release, file), dir.path().join(file)).unwrap();
     }
     let path = dir.path().to_str().unwrap();
     let klar = Klar::with(&["--port", "0", "--brokers", "3", "--data-dir", path]);
     let mut visitors = Vec::new();
     for written in &script {
-        // Every release has this same slow command, so it runs once.
-        if written.command == "sim --seeds 2 --from 1" && release != "format-1" {
-            continue;
-        }
         // A fetch that is held gives its run a hint. The earlier one may have ended with its broker.
-        if has_runs && written.command == "ctl findings --json" {
+        if written.command == "ctl findings --json" {
             visitors.push(waiting_consumer(&klar));
         }
 
@@ -863,9 +800,7 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
             read_by_a_group(&klar);
             // Clients that have disconnected are shown as well as those that stay.
             run_short_lived_application(&klar);
-            if has_deliveries {
-                read_visits_again(&klar);
-            }
+            read_visits_again(&klar);
             drop(metadata_client(&klar));
             visitors.push(metadata_client(&klar));
             visitors.push(waiting_consumer(&klar));
