@@ -178,25 +178,17 @@ impl ControlServer {
         })
     }
 
-    /// Starts listening; clients then wait until [`ControlServer::serve`] runs. The acceptor belongs to the current
+    /// Starts listening; clients then wait until `serve` runs. The acceptor belongs to the current
     /// runtime.
     pub fn listen(&self) -> io::Result<LocalAcceptor> {
         self.listener.acceptor()
     }
 
     /// Serves clients until the future is dropped.
-    pub async fn serve(
+    pub(crate) async fn serve(
         &self,
         acceptor: io::Result<LocalAcceptor>,
-        requests: mpsc::Sender<ClusterRequest>,
-    ) {
-        self.serve_with_viewers(acceptor, None, requests).await;
-    }
-
-    pub(crate) async fn serve_with_viewers(
-        &self,
-        acceptor: io::Result<LocalAcceptor>,
-        viewers: Option<AttachedViewers>,
+        viewers: AttachedViewers,
         requests: mpsc::Sender<ClusterRequest>,
     ) {
         let mut acceptor = match acceptor {
@@ -206,7 +198,7 @@ impl ControlServer {
                 return std::future::pending().await;
             }
         };
-        let viewers = viewers.map(Rc::new);
+        let viewers = Rc::new(viewers);
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let turns = Rc::new(Semaphore::new(MAX_REQUESTS));
         loop {
@@ -218,10 +210,10 @@ impl ControlServer {
                 continue;
             };
             let requests = requests.clone();
-            let viewers = viewers.clone();
+            let viewers = Rc::clone(&viewers);
             let turns = Rc::clone(&turns);
             spawn_local(async move {
-                let handled = handle_connection(stream, &turns, viewers.as_deref(), requests).await;
+                let handled = handle_connection(stream, &turns, &viewers, requests).await;
                 if let Err(error) = handled {
                     tracing::debug!("ctl: {error}");
                 }
@@ -271,7 +263,7 @@ pub fn socket_path(dir: &Path) -> PathBuf {
 async fn handle_connection(
     stream: LocalStream,
     turns: &Semaphore,
-    viewers: Option<&AttachedViewers>,
+    viewers: &AttachedViewers,
     requests: mpsc::Sender<ClusterRequest>,
 ) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
@@ -287,7 +279,7 @@ async fn handle_connection(
 
     let mut line = String::new();
     tokio::time::timeout(REQUEST_TIMEOUT, lines.read_line(&mut line)).await??;
-    if let (Some(viewers), Ok(request)) = (viewers, serde_json::from_str(&line)) {
+    if let Ok(request) = serde_json::from_str(&line) {
         match request {
             StreamRequest::Stream => viewers.serve(writer).await?,
             StreamRequest::StreamInput { viewer } => viewers.connect_input(viewer, lines),

@@ -22,7 +22,6 @@
 //! the rules that make them fail), `client_processes` (who has opened a connection),
 //! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
-mod aliases;
 mod blocking;
 mod brokers;
 mod cleanup_change;

@@ -499,7 +499,7 @@ impl ClusterThreadContext {
         };
         let end = tokio::select! {
             end = event_loop.run(channels) => end,
-            () = control.serve_with_viewers(acceptor, Some(self.viewers), self.requests) => unreachable!("the control server never returns"),
+            () = control.serve(acceptor, self.viewers, self.requests) => unreachable!("the control server never returns"),
         };
         drop(discovery_entry);
         drop(control);

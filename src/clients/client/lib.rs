@@ -15,7 +15,6 @@
 
 mod admin;
 pub mod admin_requests;
-mod aliases;
 mod cluster_view;
 mod config;
 mod connections;

@@ -15,7 +15,6 @@
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod aliases;
 mod check;
 mod clients;
 mod close_reason;

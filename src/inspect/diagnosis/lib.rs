@@ -35,7 +35,6 @@
 #[doc(hidden)]
 pub mod activity;
 pub mod activity_actions;
-mod aliases;
 mod availability;
 mod compacted_records;
 mod data_loss;

@@ -17,7 +17,7 @@ macro_rules! group {
                 let snapshot = view.snapshot;
                 !snapshot.events.is_empty() && reported::can_detect(snapshot, $group)
             },
-            run: |view| view.state.location.filters.timeline.turn($group),
+            run: |view| view.state.location.filters.timeline.toggle($group),
         }
     };
 }
