@@ -8,7 +8,7 @@ use std::io::{BufRead as _, BufReader, BufWriter, Write as _};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use klar::inspect::CopyState;
+use klar_model::CopyState;
 
 use crate::apache::ApacheCluster;
 use crate::broker::{ClusterUnderTest, klar, scratch};

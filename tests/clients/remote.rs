@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
-use klar::inspect::*;
 use klar::source::SnapshotSource as _;
 use klar_connection::ClusterAccess;
+use klar_model::*;
 
 use crate::apache::ApacheCluster;
 use crate::install;

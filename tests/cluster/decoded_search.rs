@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use klar::Cluster;
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::*;
 use klar::source::SnapshotSource as _;
 use klar_connection::{ClusterAccess, RegistryAccess, parse_addresses};
+use klar_model::*;
 
 use crate::program::eventually;
 use crate::remote::watcher::Watcher;
@@ -193,7 +193,7 @@ fn a_search_of_all_topics_lists_its_matches_by_time() {
 #[test]
 fn the_focused_record_and_the_search_follow_a_chosen_format() {
     let cluster = shop();
-    let record = RecordFocus {
+    let record = RecordAddress {
         topic: "orders".into(),
         partition: PartitionIndex(0),
         offset: Offset(1),
@@ -209,7 +209,7 @@ fn the_focused_record_and_the_search_follow_a_chosen_format() {
     finished(&cluster, search("orders", "", 10));
 
     let formats = TopicFormats {
-        value: FormatChoice::Bytes,
+        value: ReleasedFormatChoice::Bytes,
         ..TopicFormats::default()
     };
     cluster
@@ -299,7 +299,7 @@ fn a_remote_registry_is_called_after_its_confirmation_and_changed_only_when_unlo
 }
 
 fn assert_version_is_decoded(remote: &Watcher) {
-    let around = RecordFocus {
+    let around = RecordAddress {
         topic: "orders".into(),
         partition: PartitionIndex(0),
         offset: Offset(1),

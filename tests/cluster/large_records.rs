@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use klar::inspect::{BrowseFrom, BrowseQuery, BrowseState, Command};
+use klar_model::{BrowseFrom, BrowseQuery, BrowseState, Command};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::produce::ProduceResponse;
 use klar_protocol::records::{BatchBuilder, CompressionCodec, MAX_DECOMPRESSED_BYTES};

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use klar::cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::{
+use klar::source::LiveSource;
+use klar::source::SnapshotSource as _;
+use klar_model::{
     BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, ClusterSnapshot, Command, CommandSuccess,
     Durability, Failure, LaneFocus, PartitionBy, ProduceOne, ProducerPlan, ProducerSettings,
     SnapshotFocus,
 };
-use klar::source::SnapshotSource as _;
-use klar::source::live::LiveSource;
 use klar_testing::{steady_settings, wait_until};
 
 use crate::program::eventually;

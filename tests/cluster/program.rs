@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 
-use klar::cluster::control::socket_path;
+use klar_cluster::control::socket_path;
 use klar_os::{LocalClient, connect};
 pub use klar_testing::eventually;
 use klar_testing::{ServerProcess, TIMEOUT};

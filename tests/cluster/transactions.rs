@@ -1,7 +1,7 @@
 //! Transactions through the whole program: records are written in them, ended in every way, and read at both isolation
 //! levels.
 
-use klar::inspect::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
+use klar_model::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
 use serde_json::Value;
 
 use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir, words};

@@ -18,7 +18,7 @@
 
 use std::time::Duration;
 
-use klar::inspect::AclBinding;
+use klar_model::AclBinding;
 use serde_json::{Value, json};
 
 use crate::model::MessageDef;

@@ -1,7 +1,7 @@
 //! Tests copies that place records by their keys.
 
-use klar::ids::{partition_by_librdkafka, partition_for_key};
 use klar_base::ids::KeyHash;
+use klar_base::ids::{partition_by_librdkafka, partition_for_key};
 use klar_connection::RegistryAccess;
 use klar_model::{FieldChange, FieldRule, KeyHashChoice, StartFrom};
 

@@ -1,12 +1,12 @@
 //! Tests `klar ctl consume --decode --where`, and the same export from a remote cluster.
 
-use klar::inspect::{
-    Command, CommandSuccess, ExportDecoding, ExportPlan, Failure, Isolation, ProduceOne,
-    RecordSubjects, RegistryCommand,
-};
 use klar::source::SnapshotSource as _;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 use klar_connection::{ClusterAccess, RegistryAccess, parse_addresses};
+use klar_model::{
+    Command, CommandSuccess, ExportDecoding, ExportPlan, Failure, Isolation, ProduceOne,
+    RecordSubjects, RegistryCommand,
+};
 
 use super::*;
 use crate::program::command;

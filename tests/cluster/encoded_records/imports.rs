@@ -226,7 +226,7 @@ fn a_start_file_encodes_its_records_and_those_of_its_producers() {
         assert!(record["value"]["seconds"].is_u64());
         assert_eq!(
             record["partition"],
-            klar::ids::partition_for_key(&key.unwrap(), 7).0
+            klar_base::ids::partition_for_key(&key.unwrap(), 7).0
         );
     }
     let second = eventually("the producer writes", || {

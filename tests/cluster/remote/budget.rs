@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar::inspect::{ClusterSnapshot, DetailLevel, FactKind, RemoteState};
+use klar_model::{ClusterSnapshot, DetailLevel, FactKind, RemoteState};
 use klar_protocol::{ApiKey, ErrorCode};
 use klar_remote::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
 

@@ -1,7 +1,7 @@
 //! Tests clusters that are unexpected, slow or unreachable: each yields an error message and gets fewer requests.
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
-use klar::inspect::{DetailLevel, EventKind, RecordFocus, RemoteSnapshot, RemoteState};
+use klar_model::{DetailLevel, EventKind, RecordAddress, RemoteSnapshot, RemoteState};
 use klar_protocol::ApiKey;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -175,7 +175,7 @@ fn garbled_responses_leave_a_consistent_snapshot() {
         });
         let mut focus = lanes(980, 50);
         harness.set_visible_rows(groups(&["a1"]));
-        focus.record = Some(RecordFocus {
+        focus.record = Some(RecordAddress {
             topic: topic_name(1),
             partition: PartitionIndex(0),
             offset: Offset(5),

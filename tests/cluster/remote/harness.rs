@@ -6,9 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar::client::{BrokerAddress, ClientAction, ClientMachine as _, LinkId};
 use klar::ids::{Offset, PartitionIndex, Time};
-use klar::inspect::{
-    ClusterSnapshot, Failure, LaneFocus, RemoteSnapshot, SnapshotFocus, VisibleRows,
-};
+use klar_model::{ClusterSnapshot, Failure, LaneFocus, RemoteSnapshot, SnapshotFocus, VisibleRows};
 use klar_protocol::ApiKey;
 use klar_remote::Survey;
 

@@ -5,9 +5,9 @@ use std::net::{SocketAddr, TcpListener};
 
 use klar::Cluster;
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::*;
 use klar::source::{SnapshotSource as _, SourceCapabilities};
 use klar_connection::ClusterAccess;
+use klar_model::*;
 
 use super::harness::groups;
 use super::watcher::Watcher;
@@ -107,7 +107,7 @@ fn snapshot_equals_the_brokers_own_and_follows_a_kill() {
     }
     let watcher = open(cluster.bootstrap());
     let mut focus = lane(0, 100);
-    focus.record = Some(RecordFocus {
+    focus.record = Some(RecordAddress {
         topic: "t".into(),
         partition: FIRST,
         offset: Offset(1),

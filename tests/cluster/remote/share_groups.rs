@@ -3,8 +3,8 @@
 use klar::Cluster;
 use klar::cluster::ClusterConfig;
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::*;
 use klar::source::SnapshotSource as _;
+use klar_model::*;
 
 use super::harness::groups;
 use super::outside::open;
