@@ -1,6 +1,9 @@
 //! The client of the control socket. Each request has its own connection. The server is `klar_cluster::control`.
 //!
 //! Connecting, writing and reading all go through a `LivenessWatch`, so none of them hangs on a suspended klar.
+//!
+//! A request states our format, which a klar of another version refuses. [`next_line`] reports that, so no caller has to
+//! allow for other versions.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -10,14 +13,15 @@ use klar_cluster::control::{
 };
 use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind};
 use klar_os::{LocalClient, connect};
-use serde_json::json;
+use klar_source::attached::protocol::STREAM_FORMAT;
 
 use super::error::CtlError;
 use super::liveness::{LivenessWatch, SHORT_SILENCE_TIMEOUT, SILENCE_TIMEOUT, WatchedReader};
-use super::print::{is_json, print_as_json, print_line, print_success};
+use super::print::print_success;
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
 const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
+const FAILURE_PREFIX: &str = "{\"failed\":";
 
 /// The lines with which the running klar responds to one request.
 pub type ResponseReader = BufReader<WatchedReader>;
@@ -32,20 +36,14 @@ pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
     parse_response(&snapshot_json(dir)?)
 }
 
-/// Fetches a snapshot that has one topic, the brokers and the time. An older klar sends the whole snapshot.
+/// Fetches a snapshot that has one topic, the brokers and the time.
 pub fn fetch_topic_snapshot(dir: &Path, topic: &str) -> Result<ClusterSnapshot, CtlError> {
     let topic = topic.to_owned();
     let mut response = send_request(dir, &SocketRequest::TopicSnapshot { topic })?;
-    let line = next_line(&mut response)?;
-    match snapshot_in(&line) {
-        Err(CtlError::Failed(failure)) if failure.is(FailureKind::NotUnderstood) => {
-            fetch_snapshot(dir)
-        }
-        json => parse_response(json?),
-    }
+    parse_response(snapshot_in(&next_line(&mut response)?)?)
 }
 
-/// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
+/// Fetches a snapshot exactly as the running klar wrote it.
 pub fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
     let (line, _) = round_trip(dir, &ControlRequest::Snapshot)?;
     snapshot_in(&line).map(str::to_owned)
@@ -71,20 +69,14 @@ pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError>
 }
 
 pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
-    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
-    match parse_response(&line)? {
-        // `ctl run` can send an export without a file, whose response is text.
-        ReceivedControlResponse::Text(text) if is_json() => print_as_json(&json!({"text": text})),
-        ReceivedControlResponse::Text(text) => print_line(&text),
-        _ => print_success(&parse_outcome(&line)?),
-    }
+    print_success(&execute(dir, command)?)
 }
 
-/// Stops the running klar, and waits until it has exited.
+/// Stops the running klar, and waits until it has exited. This works with every version, so that it can be restarted.
 pub fn stop(dir: &Path) -> Result<CommandSuccess, CtlError> {
     let command = Command::Stop;
-    let (line, mut rest) = round_trip(dir, &ControlRequest::Run { command })?;
-    let done = parse_outcome(&line)?;
+    let mut rest = send_to_any_version(dir, &ControlRequest::Run { command })?;
+    let done = parse_outcome(&next_line(&mut rest)?)?;
     // The socket closes when the running klar exits.
     match rest.read_to_end(&mut Vec::new()) {
         Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(CtlError::NoResponse(error)),
@@ -96,8 +88,7 @@ pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
     match parse_response(line)? {
         ReceivedControlResponse::Done(done) => Ok(done),
         ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {
-            let why = "the running klar sent an unexpected response";
-            Err(CtlError::Usage(why.into()))
+            Err(CtlError::UnexpectedResponse)
         }
         ReceivedControlResponse::Failed(failure) => {
             // The released response has no place for the counts.
@@ -125,17 +116,31 @@ pub fn send_request(
     dir: &Path,
     request: &impl serde::Serialize,
 ) -> Result<ResponseReader, CtlError> {
-    let stream = connect_and_send(dir, request)?;
+    watch_response(dir, send_line(dir, request_line(request)?)?)
+}
+
+/// Like [`send_request`], without the version check.
+pub fn send_to_any_version(
+    dir: &Path,
+    request: &impl serde::Serialize,
+) -> Result<ResponseReader, CtlError> {
+    watch_response(dir, connect_and_send(dir, request)?)
+}
+
+fn watch_response(dir: &Path, stream: LocalClient) -> Result<ResponseReader, CtlError> {
     let reader = LivenessWatch::new(dir, SILENCE_TIMEOUT).reader(stream);
     reader.map(BufReader::new).map_err(CtlError::NoResponse)
 }
 
-/// Sends a request, and returns the bare connection, on which a call can block for good.
+/// Sends a request without the version check, and returns the bare connection, on which a call can block for good.
 pub fn connect_and_send(
     dir: &Path,
     request: &impl serde::Serialize,
 ) -> Result<LocalClient, CtlError> {
-    let text = request_line(request)?;
+    send_line(dir, json_line(request)?)
+}
+
+fn send_line(dir: &Path, text: Vec<u8>) -> Result<LocalClient, CtlError> {
     let watch = LivenessWatch::new(dir, SILENCE_TIMEOUT);
     let dir = dir.display().to_string();
 
@@ -147,10 +152,16 @@ pub fn connect_and_send(
     sent.map_err(CtlError::NoResponse)?
 }
 
-/// The running klar would hang up on a longer line, and its sender could not tell whether it had been executed.
-pub fn request_line(request: &impl serde::Serialize) -> Result<Vec<u8>, CtlError> {
+fn json_line(request: &impl serde::Serialize) -> Result<Vec<u8>, CtlError> {
     let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
     text.push(b'\n');
+    Ok(text)
+}
+
+/// The running klar would hang up on a longer line, and its sender could not tell whether it had been executed.
+pub fn request_line(request: &impl serde::Serialize) -> Result<Vec<u8>, CtlError> {
+    let mut text = format!("{STREAM_FORMAT} ").into_bytes();
+    text.extend(json_line(request)?);
     if text.len() as u64 > MAX_REQUEST_BYTES {
         return Err(CtlError::Failed(Failure::new(
             "NOT_SENT",
@@ -170,10 +181,16 @@ pub fn next_line(response: &mut ResponseReader) -> Result<String, CtlError> {
         .read_line(&mut line)
         .map_err(CtlError::NoResponse)?;
     if line.is_empty() {
-        Err(CtlError::NoResponse(io::ErrorKind::UnexpectedEof.into()))
-    } else {
-        Ok(line)
+        return Err(CtlError::NoResponse(io::ErrorKind::UnexpectedEof.into()));
     }
+
+    if line.starts_with(FAILURE_PREFIX)
+        && let Ok(ReceivedControlResponse::Failed(failure)) = parse_response(&line)
+        && failure.is(FailureKind::NotUnderstood)
+    {
+        return Err(CtlError::OtherVersion);
+    }
+    Ok(line)
 }
 
 pub fn is_running_on(dir: &Path) -> bool {

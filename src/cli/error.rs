@@ -17,10 +17,16 @@ pub enum CtlError {
     NotRunning { dir: String, cause: std::io::Error },
     #[error("no response from the running klar: {0}")]
     NoResponse(std::io::Error),
+    #[error(
+        "the running klar is another version than this program; restart klar (`klar ctl stop` stops any version)"
+    )]
+    OtherVersion,
     #[error("cannot print the response: {0}")]
     Output(std::io::Error),
     #[error("invalid response from the running klar: {0}")]
     InvalidResponse(serde_json::Error),
+    #[error("the running klar sent an unexpected response")]
+    UnexpectedResponse,
     #[error("{}: {}", .0.name, .0.sentence())]
     Failed(Failure),
     /// A command that writes records has failed, and got this far.
@@ -57,7 +63,11 @@ impl CtlError {
             // The process ended in the middle of a response.
             CtlError::InvalidResponse(error) => error.is_eof(),
             CtlError::WithSummary(error, _) => error.has_cluster_stopped(),
-            CtlError::Output(_) | CtlError::Usage(_) | CtlError::NotFound(..) => false,
+            CtlError::OtherVersion
+            | CtlError::UnexpectedResponse
+            | CtlError::Output(_)
+            | CtlError::Usage(_)
+            | CtlError::NotFound(..) => false,
         }
     }
 
@@ -80,8 +90,11 @@ impl CtlError {
             }
             CtlError::NotRunning { .. } => ("NOT_RUNNING", self.to_string()),
             CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
+            CtlError::OtherVersion => (FailureKind::NotUnderstood.name(), self.to_string()),
             CtlError::Output(_) => ("OUTPUT_FAILED", self.to_string()),
-            CtlError::InvalidResponse(_) => ("INVALID_RESPONSE", self.to_string()),
+            CtlError::InvalidResponse(_) | CtlError::UnexpectedResponse => {
+                ("INVALID_RESPONSE", self.to_string())
+            }
             CtlError::NotFound(name, _) => (*name, self.to_string()),
             CtlError::Usage(_) => ("USAGE", self.to_string()),
         };
@@ -102,24 +115,6 @@ pub fn with_data_dir(message: &str, dir: Option<&Path>) -> String {
     parts.fold(before, |text, part| {
         text + START + &part.replacen('`', &end, 1)
     })
-}
-
-/// Replaces the failure with which an earlier klar rejects the commands behind these options.
-pub fn explain_older_klar(error: CtlError, options: &str) -> CtlError {
-    match error {
-        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => {
-            unsupported_by_older_klar(options)
-        }
-        other => other,
-    }
-}
-
-pub fn unsupported_by_older_klar(options: &str) -> CtlError {
-    CtlError::Failed(Failure::new(
-        FailureKind::NotUnderstood.name(),
-        format!("the running klar is older than this program and does not support {options}"),
-        "Restart it with this version",
-    ))
 }
 
 pub fn cancelled_failure(what: &str, what_to_do: &str) -> Failure {

@@ -3,6 +3,9 @@
 //!
 //! The socket is in the data directory, and only its owner may open it. A slow or hostile request costs at most
 //! [`MAX_REQUEST_BYTES`] of memory. Commands run exactly as the window's do.
+//!
+//! `klar ctl` puts its [`STREAM_FORMAT`] and a space before the JSON. A klar with another format responds with
+//! [`FailureKind::NotUnderstood`] and does nothing. So do releases up to 0.1.5, for which the line is not JSON.
 
 mod activity;
 
@@ -13,11 +16,11 @@ use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
 use klar_model::{
-    ActivityQuery, BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding,
-    ExportPlan, ExportRequest, FailedWrites, Failure, FailureKind, Isolation, ReadOmission,
+    ActivityQuery, BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportRequest,
+    FailedWrites, Failure, FailureKind, ReadOmission,
 };
 use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_paths, with_path};
-use klar_source::attached::protocol::StreamRequest;
+use klar_source::attached::protocol::{STREAM_FORMAT, StreamRequest};
 use klar_source::recording::FailedTest;
 use serde::{Deserialize, Serialize};
 use tokio::io::{
@@ -58,60 +61,26 @@ pub enum ControlRequest {
     Snapshot,
     /// Lists the files of a broker that is down.
     Files { broker: BrokerId },
-    /// Runs a command and returns its result. A decoding export without a file streams its records like
-    /// [`ControlRequest::Read`]; a further field there would be ignored by earlier versions, filter and all.
+    /// Runs a command and returns its result.
     Run { command: Command },
-    /// Streams records in an export format: any number of [`ControlResponse::Text`] lines precede the result.
-    Read {
-        plan: ExportPlan,
-        #[serde(default)]
-        isolation: Isolation,
-    },
 }
 
-/// All requests. [`ControlRequest`] is part of the library, and cannot get new variants.
+/// All requests.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum SocketRequest {
     /// Returns a recording: its length as [`ControlResponse::Text`], that many bytes, and then the result.
-    Recording,
-    /// The same, marked with a failed test. Earlier versions would ignore a field there.
-    TestRecording { test: FailedTest },
+    Recording { test: Option<FailedTest> },
     /// Succeeds if klar has finished starting, and no start file is being applied.
     Ready,
-    /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
-    Consume { export: ConsumeRequest },
-    /// The same under a name that is unknown to versions that would ignore `last` and `latest_per_key`.
-    ConsumeLatest { export: ConsumeRequest },
+    /// Streams records in an export format: any number of [`ControlResponse::Text`] lines precede the result.
+    Consume { export: Box<ExportRequest> },
     /// Streams the lines of Activity, each a JSON object in a [`ControlResponse::Text`].
     Activity { query: ActivityQuery, follow: bool },
     /// Returns a snapshot that has only this topic, the brokers and the time.
     TopicSnapshot { topic: String },
     #[serde(untagged, skip_deserializing)]
     Public(ControlRequest),
-}
-
-/// An export, and how the client wants to receive it.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct ConsumeRequest {
-    #[serde(flatten)]
-    pub request: ExportRequest,
-    /// The client wants the plan's file instead of the text.
-    #[serde(default)]
-    pub writes_file: bool,
-    /// The client understands reports of omissions between the records.
-    #[serde(default)]
-    pub streams_omissions: bool,
-}
-
-impl From<ExportRequest> for ConsumeRequest {
-    fn from(request: ExportRequest) -> ConsumeRequest {
-        ConsumeRequest {
-            request,
-            writes_file: false,
-            streams_omissions: false,
-        }
-    }
 }
 
 #[derive(Debug, Serialize)]
@@ -123,7 +92,6 @@ enum ControlResponse {
     LeftOut(ReadOmission),
     Done(CommandSuccess),
     Failed(Failure),
-    /// An earlier `klar ctl` ignores the further field.
     #[serde(rename = "failed")]
     FailedWrite {
         #[serde(flatten)]
@@ -287,10 +255,7 @@ async fn handle_connection(
         return Ok(());
     }
     let mut client = lines.into_inner().into_inner();
-    // Parsing from bytes shares the compiled deserializer of all commands with attached windows.
-    let parsed = serde_json::from_slice(line.as_bytes())
-        .or_else(|_| serde_json::from_slice(line.as_bytes()).map(SocketRequest::Public));
-    let (response, stopping) = match parsed {
+    let (response, stopping) = match parse_request(&line) {
         Ok(control_request) => {
             let stopping = matches!(
                 control_request,
@@ -307,7 +272,7 @@ async fn handle_connection(
             };
             (response, stopping)
         }
-        Err(error) => (invalid_request(&error), false),
+        Err(failure) => (ControlResponse::Failed(failure), false),
     };
     write_line(&mut writer, &response).await?;
     if stopping {
@@ -315,6 +280,38 @@ async fn handle_connection(
         std::future::pending::<()>().await;
     }
     Ok(())
+}
+
+/// A line without a format is taken as it is.
+fn parse_request(line: &str) -> Result<SocketRequest, Failure> {
+    let not_understood = |what: String| {
+        let what_to_do = "Use `klar ctl` from the same klar version.";
+        Failure::new(FailureKind::NotUnderstood.name(), what, what_to_do)
+    };
+    let (format, json) = split_format(line);
+    if format.is_some_and(|format| format != STREAM_FORMAT) {
+        return Err(not_understood(format!(
+            "This klar has format {STREAM_FORMAT}"
+        )));
+    }
+
+    // Parsing from bytes shares the compiled deserializer of all commands with attached windows.
+    let parsed = serde_json::from_slice(json.as_bytes())
+        .or_else(|_| serde_json::from_slice(json.as_bytes()).map(SocketRequest::Public));
+    parsed.map_err(|error| match format {
+        // The versions agree, so the mistake is in a value, such as a rate that is not a number.
+        Some(_) => Failure::new("INVALID_REQUEST", error.to_string(), ""),
+        None => not_understood(format!("Unknown command or invalid JSON: {error}")),
+    })
+}
+
+fn split_format(line: &str) -> (Option<u32>, &str) {
+    if let Some((format, json)) = line.split_once(' ')
+        && let Ok(format) = format.parse()
+    {
+        return (Some(format), json);
+    }
+    (None, line)
 }
 
 /// Only the player reads these events, and gets them from a stream or a recording. Here they would outweigh everything else.
@@ -369,10 +366,7 @@ async fn forward_request(
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
     let request = match request {
-        SocketRequest::Recording => return send_recording(None, requests, writer).await,
-        SocketRequest::TestRecording { test } => {
-            return send_recording(Some(test), requests, writer).await;
-        }
+        SocketRequest::Recording { test } => return send_recording(test, requests, writer).await,
         SocketRequest::Activity { query, follow } => {
             return send_activity(query, follow, requests, writer).await;
         }
@@ -380,57 +374,40 @@ async fn forward_request(
         SocketRequest::TopicSnapshot { topic } => {
             return Ok(snapshot_response(requests, |whole| only_topic(&whole, &topic)).await);
         }
-        SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
+        SocketRequest::Consume { export } => {
             return send_records(export, requests, writer).await;
         }
         SocketRequest::Public(request) => request,
     };
-    let export = match request {
-        ControlRequest::Snapshot => return Ok(snapshot_response(requests, without_stories).await),
+    match request {
+        ControlRequest::Snapshot => Ok(snapshot_response(requests, without_stories).await),
         ControlRequest::Files { broker } => {
             let (reply, files) = oneshot::channel();
             let _ = requests.send(ClusterRequest::Files(broker, reply)).await;
-            return Ok(match files.await {
+            Ok(match files.await {
                 Ok(Ok(files)) => files
                     .await
                     .map_or_else(|_| shutting_down(), ControlResponse::Files),
                 Ok(Err(failure)) => ControlResponse::Failed(failure),
                 Err(_) => shutting_down(),
-            });
+            })
         }
-        ControlRequest::Run {
-            command:
-                Command::ExportDecoded {
-                    plan,
-                    isolation,
-                    decoding,
-                },
-        } if plan.file.as_os_str().is_empty() => ExportRequest::new(*plan, isolation, decoding),
         ControlRequest::Run { command } => {
             let (reply, outcome) = oneshot::channel();
             let _ = requests.send(ClusterRequest::Run(command, reply)).await;
-            return Ok(to_response(outcome.await));
+            Ok(to_response(outcome.await))
         }
-        ControlRequest::Read { plan, isolation } => {
-            ExportRequest::new(plan, isolation, ExportDecoding::default())
-        }
-    };
-    send_records(export.into(), requests, writer).await
+    }
 }
 
 async fn send_records(
-    export: ConsumeRequest,
+    export: Box<ExportRequest>,
     requests: &mpsc::Sender<ClusterRequest>,
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
     let (reply, outcome) = oneshot::channel();
     let (output, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
-    let client = link::ExportClient {
-        output,
-        streams_omissions: export.streams_omissions,
-    };
-    let client = (!export.writes_file).then_some(client);
-    let read = ClusterRequest::Read(Box::new(export.request), client, reply);
+    let read = ClusterRequest::Read(export, output, reply);
     let _ = requests.send(read).await;
     while let Some(output) = written.recv().await {
         let response = match output {
@@ -504,12 +481,4 @@ fn to_response(outcome: Result<CommandResult, oneshot::error::RecvError>) -> Con
 
 fn shutting_down() -> ControlResponse {
     ControlResponse::Failed(link::stopping_failure())
-}
-
-fn invalid_request(error: &serde_json::Error) -> ControlResponse {
-    ControlResponse::Failed(Failure {
-        name: FailureKind::NotUnderstood.name().into(),
-        what: format!("Unknown command or invalid JSON: {error}"),
-        what_to_do: "Use `klar ctl` from the same klar version.".into(),
-    })
 }

@@ -111,13 +111,6 @@ pub struct CreatedSecurity {
     pub authorizer_before: Option<Option<AuthorizerSettings>>,
 }
 
-/// A control client that receives an export as text.
-pub struct ExportClient {
-    pub output: mpsc::Sender<ExportOutput>,
-    /// The client understands [`ExportOutput::LeftOut`].
-    pub streams_omissions: bool,
-}
-
 /// What an export sends to a control client before its result.
 pub enum ExportOutput {
     Text(Vec<u8>),
@@ -315,8 +308,8 @@ pub enum ClusterRequest {
     GroupReset(CommandId, GroupResetUpdate),
     /// A start-file job has finished.
     StartFileJobFinished(CommandId, Box<StartFileJobResult>),
-    /// Streams records as text to the client, or else writes the plan's file, and then replies with the result.
-    Read(Box<ExportRequest>, Option<ExportClient>, CommandReply),
+    /// Streams records as text to the client, and then replies with the result.
+    Read(Box<ExportRequest>, mpsc::Sender<ExportOutput>, CommandReply),
     /// The encoders for the producer command that has waited longest.
     EncodersFound(Result<RecordEncoders, Failure>),
     /// An update from the transfer with this id.

@@ -1,7 +1,7 @@
 //! Routes each [`Command`] to the part of the cluster that runs it.
 //!
 //! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a
-//! new command does not compile until something runs it. Superseded variants are upgraded first.
+//! new command does not compile until something runs it.
 
 use klar_base::ids::{BrokerId, KeyHash, Offset};
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
@@ -10,7 +10,7 @@ use klar_model::{
     AuthorizerSettings, BrokersRequest, Command, Failure, KeyHashRequest, RecordSubjects,
     RegistryCommand, RemoveMemberRequest, SearchRequest, SecurityCommand, SetIntendedRequest,
     ShareCommand, StartConsumersRequest, TrafficCommand, check_client_id_prefix,
-    check_request_timeout, invalid_prefix_failure, superseded_command,
+    check_request_timeout,
 };
 
 use super::brokers::BrokerCommand;
@@ -103,13 +103,7 @@ pub fn route(command: Command) -> RoutedCommand {
     let pace = |command| Local(LocalCommand::Pace(command));
     let start_files = |command| Local(LocalCommand::StartFile(command));
 
-    let command = match command.upgrade() {
-        Ok(command) => command,
-        Err(failure) => return RoutedCommand::Invalid(failure),
-    };
     match command {
-        superseded_command!() => unreachable!("the command was upgraded"),
-
         C::CreateTopic { name, partitions, replication_factor, configs } =>
             admin(AdminRequest::CreateTopic { name, partitions, replication_factor, configs }),
         C::DeleteTopic { name, now: true } => admin(AdminRequest::DeleteTopic { name }),
@@ -264,7 +258,8 @@ fn start_consumers(request: Box<StartConsumersRequest>) -> RoutedCommand {
         .as_deref()
         .map(check_client_id_prefix)
     {
-        return RoutedCommand::Invalid(invalid_prefix_failure(what));
+        let what_to_do = "Give a prefix such as billing";
+        return RoutedCommand::Invalid(Failure::new("INVALID_CLIENT_ID_PREFIX", what, what_to_do));
     }
     if let Some(Err(what)) = request.request_timeout_ms.map(check_request_timeout) {
         return invalid_request_timeout(what);

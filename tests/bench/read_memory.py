@@ -75,14 +75,14 @@ def fill(cluster: Cluster) -> None:
 def search(cluster: Cluster, start: str, text: str) -> float:
     query: dict[str, object] = {"topic": "events", "partition": None, "from": start, "filter": text, "limit": 200}
     query |= {"in_key": True, "in_value": True, "in_headers": True}
-    cluster.request(ask="run", command={"command": "search_records", **query})
+    cluster.request(ask="run", command={"command": "search", "query": query})
     while (found := cluster.request(ask="snapshot")["snapshot"].get("browse")) is None or found["state"] == "running":
         time.sleep(1)
     return int(found["elapsed_ms"]) / 1000
 
 
 def consumer(cluster: Cluster, reads: object) -> None:
-    cluster.request(ask="run", command={"command": "start_consumer", "plan": {"reads": reads, "rate": 100}, "members": 1})
+    cluster.request(ask="run", command={"command": "start_consumers", "plan": {"reads": reads, "rate": 100}, "members": 1})
     time.sleep(CONSUMER_SECONDS)
 
 

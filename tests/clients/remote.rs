@@ -168,7 +168,7 @@ fn read(watcher: &Watcher) {
             rate: 0.0,
         };
         watcher
-            .run(Command::StartConsumer { plan, members: 1 })
+            .run(StartConsumersRequest::new(plan, 1).into_command())
             .unwrap();
         watcher.until("the group has read everything", |snapshot| {
             snapshot.group(group).is_some_and(|group| {

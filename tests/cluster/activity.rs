@@ -8,7 +8,7 @@ use klar_cluster::Cluster;
 use klar_connection::{ClusterAccess, parse_addresses};
 use klar_model::{
     ActivityContent, ActivityQuery, ActivityRequest, ClusterSnapshot, Command, CommitWhen,
-    ProduceOne, ProducerPlan, TopicSubscription, VisibleRows,
+    ProduceOne, ProducerPlan, StartConsumersRequest, TopicSubscription, VisibleRows,
 };
 use klar_source::SnapshotSource as _;
 use klar_testing::{ServerProcess, wait_until};
@@ -180,7 +180,7 @@ fn a_line_names_the_running_group_although_idle_ones_have_filled_the_ledger() {
     let mut member = consumers::member("shipping", CommitWhen::After);
     member.subscription = TopicSubscription::Topics(vec!["wide".into()]);
     let plan = consumers::plan(member, 0.0);
-    let start = Command::StartConsumer { plan, members: 1 };
+    let start = StartConsumersRequest::new(plan, 1).into_command();
     klar.ctl_ok(&["run", &json!(start).to_string()]);
     ctl(&klar, "produce wide --value read");
 

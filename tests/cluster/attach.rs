@@ -6,7 +6,8 @@ use std::process::Stdio;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     BrowseQuery, Command, CommandSuccess, Failure, LaneFocus, ProduceOne, RecordAddress,
-    RecordSelection, RequestSelection, SearchSlot, SnapshotFocus, TrafficCommand, TrafficQuery,
+    RecordSelection, RequestSelection, SearchRequest, SearchSlot, SnapshotFocus, TrafficCommand,
+    TrafficQuery,
 };
 use klar_source::attached::{AttachedSource, DetachReason};
 use klar_source::{SnapshotSource as _, SourceCapabilities};
@@ -124,7 +125,7 @@ fn two_windows_get_their_own_outcomes_and_share_the_details() {
         topic: "pears".into(),
         ..BrowseQuery::default()
     };
-    run(&second, Command::SearchRecords(query)).unwrap();
+    run(&second, SearchRequest::new(query).into_command()).unwrap();
     eventually("a row", || {
         second.latest().browse.as_ref()?.rows.first().cloned()
     });
@@ -134,11 +135,13 @@ fn two_windows_get_their_own_outcomes_and_share_the_details() {
         partition: PartitionIndex(0),
         offset: Offset(0),
     };
-    let (slot, selection) = (
-        SearchSlot::Shown,
-        Some(RecordSelection::Listed([apple].into())),
-    );
-    run(&second, Command::SearchBeside { slot, selection }).unwrap();
+    let slot = SearchSlot::Shown;
+    let selection = RecordSelection::Listed([apple].into());
+    run(
+        &second,
+        SearchRequest::for_selection(slot, selection).into_command(),
+    )
+    .unwrap();
     let side_search = || first.latest().side_searches.get(&slot).cloned();
     eventually("a whole record", || {
         side_search()?.rows.first()?.whole.clone()

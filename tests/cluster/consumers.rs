@@ -8,6 +8,7 @@ use klar::inspect::{
     ConsumerPlan, ConsumerSnapshot, ConsumerState, Durability, MemberPlan, MemberProtocol,
     ReadFrom, TopicSubscription,
 };
+use klar_model::StartConsumersRequest;
 
 use crate::live::LiveCluster;
 use crate::program::fresh_dir;
@@ -42,7 +43,7 @@ pub fn plan(member: MemberPlan, rate: f64) -> ConsumerPlan {
 impl LiveCluster {
     fn consume(&self, plan: &ConsumerPlan, members: u32) -> Vec<u64> {
         let plan = plan.clone();
-        let done = self.run(Command::StartConsumer { plan, members });
+        let done = self.run(StartConsumersRequest::new(plan, members).into_command());
         done.unwrap().consumers
     }
 
@@ -350,7 +351,7 @@ fn a_consumer_crashes_though_no_broker_runs() {
 fn what_cannot_be_started_says_why() {
     let live = LiveCluster::start();
     let start = |plan: ConsumerPlan, members| {
-        let failed = live.run(Command::StartConsumer { plan, members });
+        let failed = live.run(StartConsumersRequest::new(plan, members).into_command());
         failed.unwrap_err().name
     };
     let good = || member("g", CommitWhen::After);

@@ -239,6 +239,17 @@ fn invalid_request_gets_an_error_and_does_no_harm() {
 }
 
 #[test]
+fn a_request_in_another_format_is_refused() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+
+    let mut stream = klar.connect_control();
+    std::io::Write::write_all(&mut stream, b"1 {\"ask\":\"snapshot\"}\n").unwrap();
+    let response: serde_json::Value = serde_json::from_reader(stream).unwrap();
+    assert_eq!(response["failed"]["name"], "NOT_UNDERSTOOD");
+}
+
+#[test]
 fn the_snapshot_for_a_write_has_no_other_topic() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());

@@ -66,13 +66,14 @@ pub fn shop() -> Cluster {
 
 fn search(topic: &str, filter: &str, limit: usize) -> Command {
     let (topic, filter) = (topic.to_owned(), filter.to_owned());
-    Command::SearchRecords(BrowseQuery {
+    SearchRequest::new(BrowseQuery {
         topic,
         filter,
         limit,
         from: BrowseFrom::Earliest,
         ..BrowseQuery::default()
     })
+    .into_command()
 }
 
 fn finished(cluster: &Cluster, command: Command) -> Arc<BrowseSnapshot> {
@@ -130,7 +131,7 @@ fn an_expression_finds_avro_records_and_an_unknown_schema_stops_nothing() {
         finished(&cluster, search("orders", "", 2)).state,
         BrowseState::LimitReached
     );
-    let all = finished(&cluster, Command::BrowseMore);
+    let all = finished(&cluster, SearchAction::Continue.command(SearchSlot::Table));
     assert_eq!(
         (all.scanned, &values(&all)[3][..]),
         (4, "schema id 41 is not in the registry")
@@ -176,7 +177,7 @@ fn a_search_of_all_topics_lists_its_matches_by_time() {
     });
     let mut found = finished(&cluster, search("", "o-2", 1));
     while found.state == BrowseState::LimitReached {
-        found = finished(&cluster, Command::BrowseMore);
+        found = finished(&cluster, SearchAction::Continue.command(SearchSlot::Table));
     }
     let topics: Vec<&str> = found
         .rows
@@ -305,9 +306,9 @@ fn assert_version_is_decoded(remote: &Watcher) {
         offset: Offset(1),
     };
     let (slot, key) = (klar_model::SearchSlot::Versions, "o-2".into());
-    let selection = Some(klar_model::RecordSelection::Versions { around, key });
+    let selection = klar_model::RecordSelection::Versions { around, key };
     remote
-        .run(Command::SearchBeside { slot, selection })
+        .run(SearchRequest::for_selection(slot, selection).into_command())
         .unwrap();
     let version = eventually("a whole version", || {
         let search = remote.0.latest().side_searches.get(&slot).cloned()?;

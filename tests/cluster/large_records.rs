@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use klar_model::{BrowseFrom, BrowseQuery, BrowseState, Command};
+use klar_model::{BrowseFrom, BrowseQuery, BrowseState, SearchRequest};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::produce::ProduceResponse;
 use klar_protocol::records::{BatchBuilder, CompressionCodec, MAX_DECOMPRESSED_BYTES};
@@ -121,7 +121,7 @@ fn the_window_finds_a_word_at_the_end_of_a_large_record() {
         limit: 10,
         ..BrowseQuery::default()
     };
-    live.run(Command::Browse(query)).unwrap();
+    live.run(SearchRequest::new(query).into_command()).unwrap();
     let snapshot = live.wait_until("the search ends", |snapshot| {
         let browse = snapshot.browse.as_ref();
         browse.is_some_and(|browse| browse.state != BrowseState::Running)

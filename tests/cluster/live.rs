@@ -13,6 +13,7 @@ use klar_model::{
     Durability, Failure, LaneFocus, PartitionBy, ProduceOne, ProducerPlan, ProducerSettings,
     SnapshotFocus,
 };
+use klar_model::{SearchAction, SearchRequest, SearchSlot};
 use klar_testing::{steady_settings, wait_until};
 
 use crate::program::eventually;
@@ -92,7 +93,7 @@ impl LiveCluster {
             in_headers: true,
             limit,
         };
-        self.run(Command::Browse(query)).unwrap();
+        self.run(SearchRequest::new(query).into_command()).unwrap();
     }
 
     /// Waits until the browse is in this state, and returns it.
@@ -176,7 +177,8 @@ fn records_are_browsed_from_both_ends_in_parts_and_by_filter() {
     assert!((20..=30).contains(&part.scanned), "{}", part.scanned);
     let times = part.rows.iter().map(|row| row.timestamp_ms);
     assert!(times.is_sorted(), "{:?}", values(&part));
-    live.run(Command::BrowseMore).unwrap();
+    live.run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     let all = live.wait_for_browse(&BrowseState::Complete);
     assert_eq!((all.rows.len(), all.scanned, all.of), (30, 30, 30));
     let mut seen = values(&all);
@@ -216,13 +218,16 @@ fn a_live_tail_shows_what_comes_and_catches_up_after_a_pause() {
         })
     };
     assert_eq!(values(tail(1).browse.as_ref().unwrap()), ["one"]);
-    live.run(Command::PauseBrowse).unwrap();
+    live.run(SearchAction::Pause.command(SearchSlot::Table))
+        .unwrap();
     live.produce("t", "k", "two");
     let paused = live.wait_for_browse(&BrowseState::Paused);
     assert_eq!(values(&paused), ["one"]);
-    live.run(Command::BrowseMore).unwrap();
+    live.run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     assert_eq!(values(tail(2).browse.as_ref().unwrap()), ["two", "one"]);
-    live.run(Command::StopBrowse).unwrap();
+    live.run(SearchAction::Stop.command(SearchSlot::Table))
+        .unwrap();
     live.wait_until("it is gone", |s| s.browse.is_none());
     live.stop();
 }
@@ -239,7 +244,7 @@ fn browsing_an_empty_or_missing_topic_ends_with_the_right_state() {
         limit: 10,
         ..BrowseQuery::default()
     };
-    live.run(Command::Browse(query)).unwrap();
+    live.run(SearchRequest::new(query).into_command()).unwrap();
     let snapshot = live.wait_until("it fails", |s| {
         let state = s.browse.as_ref().map(|b| &b.state);
         matches!(state, Some(BrowseState::Failed(_)))

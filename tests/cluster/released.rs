@@ -1021,6 +1021,6 @@ fn waiting_consumer(klar: &Klar) -> Client {
 const PRODUCER: &str = r#"{"command":"start_producer","name":"p","topic":"orders","key":"{n}","value":"{uuid}",
     "headers":[],"rate":2000,"count":120,
     "settings":{"compression":"none","acks":"all","idempotence":true,"partition":"automatic"}}"#;
-const CONSUMER: &str = r#"{"command":"start_consumer","members":1,"plan":{"rate":0,"reads":{"group":{
+const CONSUMER: &str = r#"{"command":"start_consumers","members":1,"plan":{"rate":0,"reads":{"group":{
     "group":"billing","subscription":{"topics":["orders"]},"instance":null,"reset":"earliest","commit":"after",
     "protocol":{"classic":{"assignor":"range","session_timeout_ms":10000}},"max_poll_records":500}}}}"#;

@@ -362,38 +362,49 @@ fn following_ends_on_ctrl_c() {
 
 #[cfg(unix)]
 #[test]
-fn an_older_klar_is_named_as_the_cause() {
+fn a_klar_of_another_version_must_be_restarted_and_can_be_stopped() {
     use std::io::Write as _;
 
-    let (klar, _) = start();
-    let mut snapshot = klar.snapshot();
-    snapshot.as_object_mut().unwrap().remove("traffic").unwrap();
-    let unknown = json!({ "name": "NOT_UNDERSTOOD", "what": "unknown variant", "what_to_do": "" });
     let dir = fresh_dir();
     let older = std::os::unix::net::UnixListener::bind(dir.path().join("ctl.sock")).unwrap();
-    for (line, response) in [
-        ("traffic --follow", json!({ "failed": unknown })),
-        ("inject --disconnect", json!({ "failed": unknown })),
-        ("injections --remove-all", json!({ "failed": unknown })),
-        ("injections", json!({ "snapshot": snapshot })),
-        ("findings", json!({ "snapshot": snapshot })),
+    for line in [
+        "status",
+        "traffic --follow",
+        "inject --disconnect",
+        "consume orders",
+        "wait ready",
+        "stop",
     ] {
         let mut ctl = command();
         ctl.arg("ctl").arg("--data-dir").arg(dir.path());
         let ctl = ctl
             .args(words(line))
+            .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let (stream, _) = older.accept().unwrap();
-        BufReader::new(&stream)
-            .read_line(&mut String::new())
-            .unwrap();
-        writeln!(&stream, "{response}").unwrap();
+
+        // Release 0.1.5 refuses a line that is not JSON. An empty one only asks whether it runs.
+        let mut request = String::new();
+        while request.trim().is_empty() {
+            let (stream, _) = older.accept().unwrap();
+            BufReader::new(&stream).read_line(&mut request).unwrap();
+            let response = match serde_json::from_str::<Value>(&request) {
+                Ok(_) => json!({ "done": { "sentence": "Done." } }),
+                Err(_) => {
+                    json!({ "failed": { "name": "NOT_UNDERSTOOD", "what": "", "what_to_do": "" } })
+                }
+            };
+            let _ = writeln!(&stream, "{response}");
+        }
+
         let output = ctl.wait_with_output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.code() == Some(1) && error.contains("older version"),
+        let is_refused = line != "stop";
+        assert_eq!(output.status.success(), !is_refused, "{line}: {error}");
+        assert_eq!(
+            error.contains("restart klar"),
+            is_refused,
             "{line}: {error}"
         );
     }

@@ -1,7 +1,7 @@
 //! Transactions through the whole program: records are written in them, ended in every way, and read at both isolation
 //! levels.
 
-use klar_model::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
+use klar_model::{ConsumerMode, ConsumerPlan, Isolation, ReadFrom, StartConsumersRequest};
 use serde_json::Value;
 
 use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir, words};
@@ -151,20 +151,14 @@ fn a_producer_ends_its_transactions_and_a_consumer_is_given_the_committed_ones()
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "orders"]);
-    let consumer = Command::StartIsolated {
-        plan: Box::new(IsolatedPlan {
-            consumer: ConsumerPlan {
-                reads: ConsumerMode::Standalone {
-                    topic: "orders".into(),
-                    partition: None,
-                    from: ReadFrom::Earliest,
-                },
-                rate: 0.0,
-            },
-            isolation: Isolation::ReadCommitted,
-        }),
-        members: 1,
+    let reads = ConsumerMode::Standalone {
+        topic: "orders".into(),
+        partition: None,
+        from: ReadFrom::Earliest,
     };
+    let mut request = StartConsumersRequest::new(ConsumerPlan { reads, rate: 0.0 }, 1);
+    request.isolation = Isolation::ReadCommitted;
+    let consumer = request.into_command();
     klar.ctl_ok(&["run", &serde_json::to_string(&consumer).unwrap()]);
     let start = [
         "transactions",

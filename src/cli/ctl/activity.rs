@@ -10,7 +10,7 @@ use klar_model::{ActivityQuery, RunId, one_line, plain_json};
 use serde::Deserialize;
 
 use crate::cli::control_client::{ResponseReader, next_line, parse_response, send_request};
-use crate::cli::error::{CLUSTER_STOPPED, CtlError, explain_older_klar};
+use crate::cli::error::{CLUSTER_STOPPED, CtlError};
 use crate::cli::print::is_json;
 use crate::cli::time_options::parse_timestamp;
 use crate::cli::value_parsers::parse_filter;
@@ -79,12 +79,7 @@ fn print_lines(mut response: ResponseReader) -> Result<(), CtlError> {
     loop {
         let json = match parse_response(&next_line(&mut response)?)? {
             ReceivedControlResponse::Text(json) => json,
-            ReceivedControlResponse::Failed(failure) => {
-                return Err(explain_older_klar(
-                    CtlError::Failed(failure),
-                    "`klar ctl activity`",
-                ));
-            }
+            ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
             ReceivedControlResponse::Done(_) | ReceivedControlResponse::Files(_) => return Ok(()),
         };
 

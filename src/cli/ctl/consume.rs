@@ -5,13 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_cluster::control::{
-    ConsumeRequest, ControlRequest, ReceivedControlResponse, SocketRequest,
-};
+use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
 use klar_files::{NamedFileFormat, parse_file_format, without_stored_bytes};
 use klar_model::{
-    Command, ExportDecoding, ExportEnd, ExportPlan, ExportRequest, Failure, FileFormat,
-    FormatChoice, Isolation, MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
+    ExportDecoding, ExportEnd, ExportPlan, ExportRequest, Failure, FileFormat, FormatChoice,
+    Isolation, MAX_LAST_RECORDS, ReadOmission, TopicFormats, one_line, plain_json,
 };
 use klar_source::locations::parse_record_position;
 use serde::Deserialize;
@@ -19,7 +17,7 @@ use serde_json::json;
 
 use super::transfer;
 use crate::cli::control_client::{absolute, next_line, parse_response, send_request};
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::print::{self, EscapingWriter};
 use crate::cli::time_options::parse_timestamp;
 use crate::cli::value_parsers::{
@@ -215,7 +213,6 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
     check_format(&arguments)?;
     arguments.range.resolve_position(dir, arguments.isolation)?;
     let file = arguments.file.as_deref().map(absolute).transpose()?;
-    let (isolation, is_printed) = (arguments.isolation, file.is_none());
     let printed = PrintedFormat {
         format: arguments
             .format
@@ -223,73 +220,24 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
         is_decoded: arguments.decode,
     };
     let decoding = arguments.range.decoding(arguments.decode);
-    let (limit, follow) = (arguments.limit, arguments.follow);
-    let (last, latest_per_key) = (arguments.range.last, arguments.range.latest_per_key);
-    if follow || limit.is_some() || last.is_some() || latest_per_key {
-        let plan = plan(arguments, file.unwrap_or_default());
-        let mut export = ExportRequest::new(plan, isolation, decoding);
-        (export.limit, export.follow) = (limit, follow);
-        (export.last, export.latest_per_key) = (last, latest_per_key);
-        return run_export(dir, export, !is_printed, printed);
-    }
-
-    // Without the new options the requests stay those that an earlier klar knows.
-    if decoding != ExportDecoding::default() {
-        let plan = Box::new(plan(arguments, file.unwrap_or_default()));
-        let command = Command::ExportDecoded {
-            plan,
-            isolation,
-            decoding,
-        };
-        let result = if is_printed {
-            print(
-                dir,
-                &SocketRequest::Public(ControlRequest::Run { command }),
-                printed,
-            )
-        } else {
-            transfer::run(dir, command)
-        };
-        return result.map_err(|error| explain_older_klar(error, "--decode and --where"));
-    }
-    let plan = plan(arguments, file.unwrap_or_else(|| "klar ctl".into()));
-    match isolation {
-        _ if is_printed => print(
-            dir,
-            &SocketRequest::Public(ControlRequest::Read { plan, isolation }),
-            printed,
-        ),
-        Isolation::ReadUncommitted => transfer::run(dir, Command::ExportRecords(plan)),
-        Isolation::ReadCommitted => {
-            let plan = Box::new(plan);
-            transfer::run(dir, Command::ExportIsolated { plan, isolation })
-        }
-    }
-}
-
-fn run_export(
-    dir: &Path,
-    request: ExportRequest,
-    writes_file: bool,
-    printed: PrintedFormat,
-) -> Result<(), CtlError> {
-    let export = ConsumeRequest {
-        request,
-        writes_file,
-        streams_omissions: true,
+    let plan = ExportPlan {
+        file: file.clone().unwrap_or_else(|| "klar ctl".into()),
+        format: arguments.format.map(|form| form.format),
+        separator: arguments.format.and_then(|form| form.separator),
+        replace: arguments.replace,
+        ..arguments.range.plan()
     };
-    if export.request.last.is_none() && !export.request.latest_per_key {
-        return print(dir, &SocketRequest::Consume { export }, printed)
-            .map_err(|error| explain_older_klar(error, "--follow and --limit"));
-    }
+    let mut export = ExportRequest::new(plan, arguments.isolation, decoding);
+    export.limit = arguments.limit;
+    export.follow = arguments.follow;
+    export.last = arguments.range.last;
+    export.latest_per_key = arguments.range.latest_per_key;
 
-    let result = if export.writes_file {
-        let command = export.request.clone().into_command();
-        transfer::run_request(dir, SocketRequest::ConsumeLatest { export }, &command)
+    if file.is_some() {
+        print::print_success(&transfer::await_outcome(dir, &export.into_command())?)
     } else {
-        print(dir, &SocketRequest::ConsumeLatest { export }, printed)
-    };
-    result.map_err(|error| explain_older_klar(error, "--last and --latest-per-key"))
+        print(dir, Box::new(export), printed)
+    }
 }
 
 fn check_selection(arguments: &ConsumeArguments) -> Result<(), CtlError> {
@@ -348,7 +296,7 @@ fn count_lines(
 ) -> Result<u64, CtlError> {
     let mut export = ExportRequest::new(plan, isolation, ExportDecoding::default());
     export.limit = Some(limit);
-    let export = export.into();
+    let export = Box::new(export);
     let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     let mut count = 0;
     loop {
@@ -359,16 +307,6 @@ fn count_lines(
                 return Ok(count);
             }
         }
-    }
-}
-
-fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
-    ExportPlan {
-        file,
-        format: arguments.format.map(|form| form.format),
-        separator: arguments.format.and_then(|form| form.separator),
-        replace: arguments.replace,
-        ..arguments.range.plan()
     }
 }
 
@@ -390,7 +328,7 @@ fn report(sentence: &str, left_out: &[ReadOmission]) {
 }
 
 /// Prints records as they come.
-fn print(dir: &Path, request: &SocketRequest, printed: PrintedFormat) -> Result<(), CtlError> {
+fn print(dir: &Path, export: Box<ExportRequest>, printed: PrintedFormat) -> Result<(), CtlError> {
     let stdout = io::stdout().lock();
     let is_terminal = stdout.is_terminal();
     let is_json = !matches!(printed.format, FileFormat::Table | FileFormat::Lines);
@@ -400,13 +338,8 @@ fn print(dir: &Path, request: &SocketRequest, printed: PrintedFormat) -> Result<
         (true, true) => Box::new(EscapingWriter::json(stdout)),
         (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
-    let is_narrowed = match request {
-        SocketRequest::Consume { export } | SocketRequest::ConsumeLatest { export } => {
-            export.request.latest_per_key || export.request.decoding != ExportDecoding::default()
-        }
-        other => matches!(other, SocketRequest::Public(ControlRequest::Run { .. })),
-    };
-    let mut response = send_request(dir, request)?;
+    let is_narrowed = export.latest_per_key || export.decoding != ExportDecoding::default();
+    let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     loop {
         let line = next_line(&mut response)?;
         if let Ok(StreamedOmission::LeftOut(omission)) = parse_response(&line) {

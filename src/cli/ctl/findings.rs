@@ -12,7 +12,6 @@ use klar_model::{ClusterSnapshot, RememberedStep, TrafficFinding, long_position,
 use serde::Serialize;
 
 use super::status::client_of;
-use super::traffic::older_klar_error;
 use crate::cli::control_client::fetch_snapshot;
 use crate::cli::error::CtlError;
 use crate::cli::print::{dash_if_empty, print_as_json, print_line};
@@ -134,10 +133,6 @@ fn step_of(snapshot: &ClusterSnapshot, health: &HealthReport, id: &str) -> Optio
 
 pub fn print(dir: &Path, json: bool, ended: bool, intended: bool) -> Result<(), CtlError> {
     let snapshot = fetch_snapshot(dir)?;
-    if snapshot.traffic.is_none() {
-        return Err(older_klar_error());
-    }
-
     let health = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
     let problems = if ended {
         health.ended.clone()

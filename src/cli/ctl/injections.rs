@@ -9,7 +9,6 @@ use klar_model::{
 };
 use klar_start_file::{parse_delay_ms, parse_duration_ms};
 
-use super::traffic::{explain_older_klar, older_klar_error};
 use crate::cli::control_client::{execute_and_print, fetch_snapshot};
 use crate::cli::error::CtlError;
 use crate::cli::print::{print_as_json, print_table, suffixed};
@@ -148,18 +147,15 @@ impl InjectArguments {
 
 pub fn inject(dir: &Path, arguments: InjectArguments) -> Result<(), CtlError> {
     let command = Command::Inject(Box::new(arguments.rule()));
-    execute_and_print(dir, command).map_err(explain_older_klar)
+    execute_and_print(dir, command)
 }
 
 pub fn list_or_remove(dir: &Path, arguments: &InjectionsArguments) -> Result<(), CtlError> {
     if arguments.remove_all || arguments.remove.is_some() {
         let id = arguments.remove;
-        return execute_and_print(dir, Command::RemoveInjection { id }).map_err(explain_older_klar);
+        return execute_and_print(dir, Command::RemoveInjection { id });
     }
     let snapshot = fetch_snapshot(dir)?;
-    if snapshot.traffic.is_none() {
-        return Err(older_klar_error());
-    }
     if arguments.json {
         return snapshot.injections.iter().try_for_each(print_as_json);
     }

@@ -23,7 +23,6 @@ use std::sync::Arc;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
-use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_files::import::SampledFile;
 use klar_files::{
     ColumnOptions, FileReadOptions, FormatSample, KeySeparator, NamedFileFormat, RecordEncoders,
@@ -42,7 +41,7 @@ use self::spooled_stdin::SpooledStdin;
 use self::subject_arguments::SubjectArguments;
 use super::transfer;
 use crate::cli::control_client::{absolute, execute};
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 use crate::cli::options::parse_setting;
 use crate::cli::time_options::parse_record_timestamp;
@@ -229,12 +228,7 @@ fn run_with_subjects(
         return many::run(dir, arguments, subjects);
     }
 
-    let newer_options = match arguments.partition_by {
-        Some(_) => "--partition-by",
-        None if subjects != RecordSubjects::default() => "--key-subject and --value-subject",
-        None => return produce(dir, arguments, subjects),
-    };
-    produce(dir, arguments, subjects).map_err(|error| explain_older_klar(error, newer_options))
+    produce(dir, arguments, subjects)
 }
 
 fn produce(
@@ -290,11 +284,7 @@ fn produce(
             let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
             let command = arguments.record_command(None, value, subjects);
             let done = new_topic::write(dir, command, &interrupted, missing.as_ref());
-            let result = done.and_then(|done| arguments.placement.print_success(&done));
-            match arguments.as_user {
-                Some(_) => result.map_err(|error| explain_older_klar(error, "--as-user")),
-                None => result,
-            }
+            arguments.placement.print_success(&done?)
         }
         Some(file) if file.as_os_str() == "-" => {
             let received = SpooledStdin::new(dir).map_err(buffer_error)?;
@@ -463,10 +453,7 @@ fn import(
         return dry_run::run(dir, &plan, &sample, &subjects, &arguments);
     }
     let command = arguments.import_command(plan, subjects);
-    let request = SocketRequest::Public(ControlRequest::Run {
-        command: command.clone(),
-    });
-    let done = transfer::await_outcome(dir, request, &command)?;
+    let done = transfer::await_outcome(dir, &command)?;
     arguments.placement.print_success(&done)?;
     times::print_time_warnings(&done.time_warnings);
     // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped

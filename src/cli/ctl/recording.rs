@@ -11,7 +11,7 @@ use klar_os::AtomicFile;
 use klar_source::recording::FailedTest;
 
 use crate::cli::control_client::{next_line, parse_response, send_request};
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_line};
 
 #[derive(Debug, Subcommand)]
@@ -44,7 +44,7 @@ pub struct FailedTestArguments {
 impl FailedTestArguments {
     fn into_request(self) -> SocketRequest {
         if self.title.is_none() && self.message.is_none() && self.last.is_none() {
-            return SocketRequest::Recording;
+            return SocketRequest::Recording { test: None };
         }
 
         let text =
@@ -55,8 +55,8 @@ impl FailedTestArguments {
             message: text(self.message),
             began_us: self.last.map(|last_us| now_us.saturating_sub(last_us)),
         };
-        SocketRequest::TestRecording {
-            test: given.sanitized(),
+        SocketRequest::Recording {
+            test: Some(given.sanitized()),
         }
     }
 }
@@ -85,15 +85,13 @@ pub fn run(
         )));
     }
     let unwritable = |error| CtlError::Usage(format!("cannot write {}: {error}", file.display()));
-    let unexpected = || CtlError::Usage("the running klar sent an unexpected response".into());
     let mut response = send_request(dir, &test.into_request())?;
     let length: u64 = match parse_response(&next_line(&mut response)?)? {
-        ReceivedControlResponse::Text(length) => length.parse().map_err(|_| unexpected())?,
-        ReceivedControlResponse::Failed(failure) => {
-            let options = "--title, --message and --last";
-            return Err(explain_older_klar(CtlError::Failed(failure), options));
+        ReceivedControlResponse::Text(length) => {
+            length.parse().map_err(|_| CtlError::UnexpectedResponse)?
         }
-        _ => return Err(unexpected()),
+        ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
+        _ => return Err(CtlError::UnexpectedResponse),
     };
     let mut output = AtomicFile::create(&file, replace || size.is_some()).map_err(unwritable)?;
     match io::copy(&mut response.by_ref().take(length), &mut output) {
@@ -106,7 +104,7 @@ pub fn run(
     // The result follows the last byte, so a truncated transfer fails here and leaves no file.
     let ReceivedControlResponse::Done(mut done) = parse_response(&next_line(&mut response)?)?
     else {
-        return Err(unexpected());
+        return Err(CtlError::UnexpectedResponse);
     };
     output.finish().map_err(unwritable)?;
     done.sentence = format!("Saved {}. {}", file.display(), done.sentence);

@@ -7,10 +7,8 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_model::{
-    Command, CommandSuccess, Isolation, KeyHashChoice, RecordSelection, ResendRequest, WriteCounts,
-    WriteOutcome,
+    Command, CommandSuccess, Isolation, KeyHashChoice, RecordSelection, ResendRequest,
 };
 use serde_json::json;
 
@@ -18,7 +16,7 @@ use super::consume::{RecordRangeArguments, parse_isolation};
 use super::transfer;
 use crate::cli::confirmation::confirm_on_terminal;
 use crate::cli::control_client::fetch_snapshot;
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::interrupt;
 use crate::cli::print::{self, comma_separated, counted, labelled};
 use crate::cli::value_parsers::parse_partition_index;
@@ -82,7 +80,7 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
 
     let snapshot = fetch_snapshot(dir)?;
     let done = if arguments.dry_run {
-        run_preview(dir, &request)?
+        run_job(dir, request)?
     } else {
         warn_and_send(dir, &request, arguments.yes)?
     };
@@ -93,17 +91,7 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
             json!({"topic": topic, "records": target.records, "partitions": target.partitions,
                 "groups": snapshot.groups_reading(topic), "failed_groups": target.failed_groups})
         });
-        // An older klar has no counts, but succeeds only if it has written every record.
-        let sent = if arguments.dry_run {
-            0
-        } else {
-            preview.records
-        };
-        let writes = done
-            .writes
-            .map_or(WriteCounts::of(WriteOutcome::Written, sent), |counts| {
-                *counts
-            });
+        let writes = done.writes.unwrap_or_default();
         return print::print_as_json(&json!({
             "sentence": done.sentence, "dry_run": arguments.dry_run, "records": preview.records,
             "targets": Vec::from_iter(targets), "warnings": preview.warnings, "left_out": preview.left_out,
@@ -126,26 +114,7 @@ pub fn run(dir: &Path, arguments: ResendArguments) -> Result<(), CtlError> {
 }
 
 fn run_job(dir: &Path, request: ResendRequest) -> Result<CommandSuccess, CtlError> {
-    let command = Command::Resend(Box::new(request));
-    let request = SocketRequest::Public(ControlRequest::Run {
-        command: command.clone(),
-    });
-    transfer::await_outcome(dir, request, &command)
-        .map_err(|error| explain_older_klar(error, "resend"))
-}
-
-fn run_preview(dir: &Path, request: &ResendRequest) -> Result<CommandSuccess, CtlError> {
-    let done = run_job(dir, request.clone())?;
-    if request.keep_headers
-        && !done
-            .resend
-            .as_ref()
-            .is_some_and(|preview| preview.keeps_headers)
-    {
-        let what = "the running klar is older than this program and does not support --keep-headers; restart it with this version";
-        return Err(CtlError::Usage(what.into()));
-    }
-    Ok(done)
+    transfer::await_outcome(dir, &Command::Resend(Box::new(request)))
 }
 
 /// Prints the warnings of a dry run, and then sends exactly the records that it found.
@@ -155,7 +124,7 @@ fn warn_and_send(
     yes: bool,
 ) -> Result<CommandSuccess, CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
-    let mut done = run_preview(dir, request)?;
+    let mut done = run_job(dir, request.clone())?;
     let preview = done.resend.clone().unwrap_or_default();
     for warning in &preview.sentences() {
         print::print_warning(warning);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klar_source::attached::protocol::{StreamGreeting, StreamRequest};
 
-use crate::cli::control_client::{connect_and_send, next_line, send_request};
+use crate::cli::control_client::{connect_and_send, next_line, send_to_any_version};
 use crate::cli::error::CtlError;
 
 const CHUNK_BYTES: usize = 8 * 1024;
@@ -23,7 +23,8 @@ pub fn run(dir: &Path) -> Result<(), CtlError> {
         let written = stdout.write_all(bytes).and_then(|()| stdout.flush());
         written.map_err(CtlError::Output)
     };
-    let mut snapshots = send_request(dir, &StreamRequest::Stream)?;
+    // The window may be another program than this one, so it checks the format in the greeting itself.
+    let mut snapshots = send_to_any_version(dir, &StreamRequest::Stream)?;
     let greeting = next_line(&mut snapshots)?;
     let viewer = match serde_json::from_str(&greeting).map_err(CtlError::InvalidResponse)? {
         StreamGreeting::Attached { viewer, .. } => viewer,

@@ -14,8 +14,8 @@ use clap::Args;
 use klar_base::ids::BrokerId;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    Command, FailureKind, MAX_TRAFFIC_ROWS, RequestSelection, TraceId, TracedRequest,
-    TrafficCommand, TrafficFilter, TrafficPage, plain_json,
+    Command, MAX_TRAFFIC_ROWS, RequestSelection, TraceId, TracedRequest, TrafficCommand,
+    TrafficFilter, TrafficPage, plain_json,
 };
 
 use self::text::{RequestColumns, detail_lines};
@@ -75,20 +75,6 @@ fn parse_limit(text: &str) -> Result<usize, String> {
     limit.ok_or_else(|| format!("write 0 to {MAX_TRAFFIC_ROWS}, or leave it out for all requests"))
 }
 
-/// The error for a running klar that has neither traffic nor injection rules.
-pub fn older_klar_error() -> CtlError {
-    let why = "the running klar is an older version, which cannot trace requests or make them fail; restart it with this version";
-    CtlError::Usage(why.into())
-}
-
-/// Replaces an older klar's complaint about a command, which lists every command that it knows.
-pub fn explain_older_klar(error: CtlError) -> CtlError {
-    match error {
-        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => older_klar_error(),
-        other => other,
-    }
-}
-
 pub fn run(dir: &Path, arguments: TrafficArguments) -> Result<(), CtlError> {
     if let Some(id) = arguments.id {
         return print_request(dir, TraceId(id), arguments.json);
@@ -124,8 +110,8 @@ pub fn run(dir: &Path, arguments: TrafficArguments) -> Result<(), CtlError> {
 }
 
 fn read_page(dir: &Path, read: TrafficCommand) -> Result<Arc<TrafficPage>, CtlError> {
-    let done = execute(dir, Command::Traffic(read)).map_err(explain_older_klar)?;
-    done.traffic.ok_or_else(older_klar_error)
+    let done = execute(dir, Command::Traffic(read))?;
+    done.traffic.ok_or(CtlError::UnexpectedResponse)
 }
 
 /// Prints each matching request once, and reports on stderr which ones it could not print.

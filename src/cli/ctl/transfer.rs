@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use klar_cluster::control::{ControlRequest, SocketRequest};
+use klar_cluster::control::ControlRequest;
 use klar_model::amounts::pluralize;
 use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, FailureKind, ProducerSnapshot, TransferSnapshot,
@@ -17,7 +17,6 @@ use klar_model::{
 use crate::cli::control_client::{execute, fetch_snapshot, next_line, parse_outcome, send_request};
 use crate::cli::error::{CtlError, cancelled_failure};
 use crate::cli::interrupt;
-use crate::cli::print::print_success;
 
 /// How often Ctrl-C is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -27,29 +26,12 @@ pub const ACKNOWLEDGEMENT_WAIT: Duration = Duration::from_secs(1);
 const RECORD_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs the command to completion and prints its outcome.
-pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
-    let request = ControlRequest::Run {
-        command: command.clone(),
-    };
-    let command = command.upgrade().map_err(CtlError::Failed)?;
-    run_request(dir, SocketRequest::Public(request), &command)
-}
-
-/// Like [`run`], for a request that transfers the same topic and file as `command`.
-pub fn run_request(dir: &Path, request: SocketRequest, command: &Command) -> Result<(), CtlError> {
-    print_success(&await_outcome(dir, request, command)?)
-}
-
-pub fn await_outcome(
-    dir: &Path,
-    request: SocketRequest,
-    command: &Command,
-) -> Result<CommandSuccess, CtlError> {
+/// Runs the command to completion.
+pub fn await_outcome(dir: &Path, command: &Command) -> Result<CommandSuccess, CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let earlier = fetch_snapshot(dir)?.transfers;
     let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
-    await_or_cancel(dir, &request, command, before, &interrupted)
+    await_or_cancel(dir, command, before, &interrupted)
 }
 
 /// Runs a command that writes one record, applies a start file, or imports a file that no other command names.
@@ -58,10 +40,7 @@ pub fn write(
     mut command: Command,
     interrupted: &AtomicBool,
 ) -> Result<CommandSuccess, CtlError> {
-    let request = SocketRequest::Public(ControlRequest::Run {
-        command: command.clone(),
-    });
-    match await_or_cancel(dir, &request, &command, 0, interrupted) {
+    match await_or_cancel(dir, &command, 0, interrupted) {
         // A user who may write nowhere gets no producer id (KIP-679). `--as-user` tries out the topic's ACLs, which only a
         // Produce request reaches.
         Err(CtlError::FailedWrite(failure, writes))
@@ -89,13 +68,15 @@ fn take_user_idempotence(command: &mut Command, has_user: bool) -> bool {
 
 fn await_or_cancel(
     dir: &Path,
-    request: &SocketRequest,
     command: &Command,
     before: u64,
     interrupted: &AtomicBool,
 ) -> Result<CommandSuccess, CtlError> {
     let (sender, ended) = mpsc::channel();
-    let mut response = send_request(dir, request)?;
+    let request = ControlRequest::Run {
+        command: command.clone(),
+    };
+    let mut response = send_request(dir, &request)?;
     std::thread::spawn(move || {
         // The receiver waits until the outcome arrives, so sending cannot fail.
         let _ = sender.send(next_line(&mut response).and_then(|line| parse_outcome(&line)));

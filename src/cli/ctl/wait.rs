@@ -12,15 +12,15 @@ use klar_cluster::control::SocketRequest;
 use klar_diagnosis::deliveries::former_lag_text;
 use klar_model::amounts::pluralize;
 use klar_model::{
-    ClusterSnapshot, CommandSuccess, Failure, FailureKind, GroupSnapshot, Isolation,
-    PartitionSnapshot, TopicSnapshot,
+    ClusterSnapshot, CommandSuccess, Failure, GroupSnapshot, Isolation, PartitionSnapshot,
+    TopicSnapshot,
 };
 use klar_start_file::parse_duration_ms;
 
 use super::consume::count_records;
 use super::summary::explain_timeout;
 use crate::cli::control_client::{fetch_snapshot, next_line, parse_outcome, send_request};
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::liveness::{LivenessWatch, SHORT_SILENCE_TIMEOUT};
 use crate::cli::print::print_success;
 
@@ -284,13 +284,11 @@ fn check_ready(dir: &Path) -> Result<String, UnmetCondition> {
     let response = send_request(dir, &SocketRequest::Ready);
     match response.and_then(|mut response| parse_outcome(&next_line(&mut response)?)) {
         Ok(done) => Ok(done.sentence),
-        Err(CtlError::Failed(failure)) if !failure.is(FailureKind::NotUnderstood) => {
-            Err(Pending(failure.what))
-        }
+        Err(CtlError::Failed(failure)) => Err(Pending(failure.what)),
         Err(error @ (CtlError::NotRunning { .. } | CtlError::NoResponse(_))) => {
             Err(Pending(error.to_string()))
         }
-        Err(error) => Err(Failed(explain_older_klar(error, "`wait ready`"))),
+        Err(error) => Err(Failed(error)),
     }
 }
 

@@ -10,7 +10,6 @@ use klar_base::ids::Offset;
 use klar_model::{
     ActivityRequest, Command, ConsumerRequest, LANE_CELLS, LabelRequest, LaneFocus,
     MAX_LABELLED_TOPICS, SearchAction, SearchSlot, SnapshotFocus, TrafficCommand, TrafficQuery,
-    superseded_command,
 };
 use tokio::sync::oneshot;
 
@@ -122,12 +121,6 @@ impl ViewerInterests {
                 let own = Some(std::mem::take(ids)).filter(|own| !own.is_empty());
                 put_first(&mut self.consumers, viewer, own);
                 ids.extend(self.consumers.iter().flat_map(|(_, watched)| watched));
-            }
-            // A command that cannot be converted fails when it is routed.
-            superseded_command!() => {
-                if let Ok(current) = command.clone().upgrade() {
-                    return self.combine(viewer, current);
-                }
             }
             Command::Search(request) => _ = self.searching.insert(request.slot, viewer),
             _ => {}

@@ -40,11 +40,9 @@ fn search(cluster: &Cluster, from: BrowseFrom, limit: usize) {
         limit,
         ..BrowseQuery::default()
     };
-    let command = Command::SearchTable {
-        query,
-        latest_per_key: false,
-        resume: true,
-    };
+    let mut request = SearchRequest::new(query);
+    request.resume = true;
+    let command = request.into_command();
     cluster.run(command).unwrap();
 }
 

@@ -3,7 +3,7 @@
 use klar_cluster::{Cluster, ClusterError};
 use klar_model::{
     AuthorizerSettings, Command, ConsumerMode, ConsumerPlan, EventKind, ProduceOne, ReadFrom,
-    SecurityCommand,
+    SecurityCommand, StartConsumersRequest,
 };
 
 fn as_user(user: &str, run: Command) -> Command {
@@ -27,7 +27,7 @@ fn consume() -> Command {
         from: ReadFrom::Earliest,
     };
     let plan = ConsumerPlan { reads, rate: 0.0 };
-    Command::StartConsumer { plan, members: 1 }
+    StartConsumersRequest::new(plan, 1).into_command()
 }
 
 /// The authorizer denies everything to everybody but `User:root`.
@@ -81,23 +81,14 @@ fn a_user_is_denied_while_the_authorizer_is_on() -> Result<(), ClusterError> {
 }
 
 #[test]
-fn a_client_id_prefix_must_be_valid_and_for_a_consumer() -> Result<(), ClusterError> {
+fn a_client_id_prefix_must_be_valid() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
-    let with_prefix = |prefix: &str, run| Command::WithClientIdPrefix {
-        prefix: prefix.to_owned(),
-        run: Box::new(run),
-    };
-    for (run, prefix, expected) in [
-        (consume(), "", "1 to 255 bytes"),
-        (consume(), "broker", "that of a broker"),
-        (produce(), "a", "takes no client id prefix"),
-        (
-            with_prefix("b", consume()),
-            "a",
-            "takes no client id prefix",
-        ),
-    ] {
-        let command = as_user("ben", with_prefix(prefix, run));
+    for (prefix, expected) in [("", "1 to 255 bytes"), ("broker", "that of a broker")] {
+        let Command::StartConsumers(mut request) = consume() else {
+            unreachable!("it starts a consumer");
+        };
+        request.client_id_prefix = Some(prefix.to_owned());
+        let command = as_user("ben", request.into_command());
         assert_fails(&cluster, command, expected);
     }
 

@@ -49,7 +49,7 @@ fn a_member_prints_decoded_records_commits_and_seeks_in_their_order() {
     let (plan, id) = (ConsumerPlan { reads, rate: 0.0 }, 1);
     cluster
         .link
-        .run(Command::StartConsumer { plan, members: 1 })
+        .run(StartConsumersRequest::new(plan, 1).into_command())
         .unwrap();
     assert_eq!(cluster.snapshot().unwrap().consumer_output, []);
     request(&cluster, ConsumerRequest::Watch { ids: vec![id] });

@@ -19,7 +19,7 @@ fn an_advance_is_remembered_until_a_reset() {
     });
     let plan = ConsumerPlan { reads, rate: 0.0 };
     cluster
-        .run(Command::StartConsumer { plan, members: 1 })
+        .run(StartConsumersRequest::new(plan, 1).into_command())
         .unwrap();
     let remembered = |snapshot: &ClusterSnapshot| {
         let memory = &snapshot.health_memory;

@@ -9,6 +9,7 @@ use klar_cluster::sources::LiveSource;
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_model::{
     AclBinding, AclPermission, BrokerState, ClusterSnapshot, Command, SecurityCommand,
+    StartConsumersRequest,
 };
 use klar_source::SnapshotSource;
 use klar_testing::{TIMEOUT, eventually_ok};
@@ -200,7 +201,7 @@ fn a_consumer_that_gets_nothing() {
     incident.reset_offset("welcome", 0);
     // A consumer that the learner starts counts too.
     let plan = now.consumers[0].plan.clone();
-    incident.send(Command::StartConsumer { plan, members: 1 });
+    incident.send(StartConsumersRequest::new(plan, 1).into_command());
     incident.expect_solved("at offset 6");
 }
 
@@ -349,7 +350,7 @@ fn records_of_consumers_that_are_no_longer_listed_are_not_skipped() {
     // The run does not advance meanwhile, so the task stays open.
     incident
         .source
-        .send(Command::StartConsumer { plan, members: 1 })
+        .send(StartConsumersRequest::new(plan, 1).into_command())
         .unwrap();
     let mut now = eventually_ok("all photos are committed", || {
         let now = ClusterSnapshot::clone(&incident.source.latest());

@@ -27,11 +27,9 @@ fn search(cluster: &Cluster, from: BrowseFrom) {
         limit: 10,
         ..BrowseQuery::default()
     };
-    let command = Command::SearchTable {
-        query,
-        latest_per_key: false,
-        resume: true,
-    };
+    let mut request = SearchRequest::new(query);
+    request.resume = true;
+    let command = request.into_command();
     cluster.run(command).unwrap();
 }
 
@@ -78,7 +76,9 @@ fn live_keeps_a_page_and_older_records_follow_it() {
     }
 
     write(&cluster, 25..27);
-    cluster.run(Command::BrowseMore).unwrap();
+    cluster
+        .run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     assert_eq!(
         keys(&cluster, BrowseState::Complete, 25),
         Vec::from_iter(0..25)

@@ -12,7 +12,10 @@ use klar_cluster::clients::{
     BatchLimit, ClientDriver, StampedBatchWriter, TopicRangeReader, WritePath,
 };
 use klar_connection::{ClusterAccess, parse_addresses};
-use klar_model::{BrowseQuery, BrowseState, Command, Compression, Isolation};
+use klar_model::{
+    BrowseQuery, BrowseState, Compression, Isolation, RecordSelection, SearchAction, SearchRequest,
+    SearchSlot,
+};
 use tokio::runtime::{Builder, LocalOptions};
 
 use crate::steady::steady_cluster;
@@ -142,11 +145,11 @@ fn a_search_from_the_newest_record_reads_again_what_it_could_not_hold() {
             limit: 5_000,
             ..BrowseQuery::default()
         };
-        let mut command = Command::SearchTable {
-            query,
-            latest_per_key,
-            resume: false,
-        };
+        let mut request = SearchRequest::new(query);
+        if latest_per_key {
+            request.selection = RecordSelection::LatestPerKey;
+        }
+        let mut command = request.into_command();
         let mut next_ms = *START_MS + topic.total();
         while next_ms > *START_MS {
             cluster.run(command).unwrap();
@@ -160,7 +163,7 @@ fn a_search_from_the_newest_record_reads_again_what_it_could_not_hold() {
                 assert_eq!(row.timestamp_ms, next_ms);
             }
             assert_eq!(page.scanned, topic.total() as u64);
-            command = Command::BrowseMore;
+            command = SearchAction::Continue.command(SearchSlot::Table);
         }
     }
 }
@@ -175,12 +178,13 @@ fn a_search_from_the_earliest_record_lists_every_page_in_time_order() {
         compression: Compression::None,
     };
     let cluster = topic.start();
-    let mut command = Command::SearchRecords(BrowseQuery {
+    let mut command = SearchRequest::new(BrowseQuery {
         topic: "t".into(),
         from: klar_model::BrowseFrom::Earliest,
         limit: 5_000,
         ..BrowseQuery::default()
-    });
+    })
+    .into_command();
 
     let mut next_ms = *START_MS;
     while next_ms < *START_MS + topic.total() {
@@ -194,6 +198,6 @@ fn a_search_from_the_earliest_record_lists_every_page_in_time_order() {
             assert_eq!(row.timestamp_ms, next_ms);
             next_ms += 1;
         }
-        command = Command::BrowseMore;
+        command = SearchAction::Continue.command(SearchSlot::Table);
     }
 }

@@ -4,7 +4,7 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_model::{
     Acks, BrowseFrom, BrowseQuery, BrowseState, Command, PartitionBy, ProduceOne, ProducerSettings,
-    SearchRequest,
+    SearchAction, SearchRequest, SearchSlot,
 };
 
 use crate::steady::steady_cluster;
@@ -48,7 +48,9 @@ fn search(cluster: &Cluster, topic: &str, limit: usize) {
         limit,
         ..BrowseQuery::default()
     };
-    cluster.run(Command::SearchRecords(query)).unwrap();
+    cluster
+        .run(SearchRequest::new(query).into_command())
+        .unwrap();
 }
 
 /// Waits for rows with these timestamps, while these partitions of `a` are missing.
@@ -93,7 +95,9 @@ fn a_returning_partition_is_merged_into_a_full_page() {
 
     cluster.restart(leader).unwrap();
     expect(&cluster, &BrowseState::LimitReached, &[5, 4, 3], &[]);
-    cluster.run(Command::BrowseMore).unwrap();
+    cluster
+        .run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     expect(&cluster, &BrowseState::Complete, &[5, 4, 3, 2, 1, 0], &[]);
 }
 
@@ -119,7 +123,9 @@ fn a_forward_search_merges_by_time_and_keeps_the_order_of_each_partition() {
     search_range(&cluster, BrowseFrom::Earliest, None, 2);
     for listed in [2, 4, 6, 8] {
         expect(&cluster, &BrowseState::LimitReached, &all[..listed], &[]);
-        cluster.run(Command::BrowseMore).unwrap();
+        cluster
+            .run(SearchAction::Continue.command(SearchSlot::Table))
+            .unwrap();
     }
     expect(&cluster, &BrowseState::Complete, &all, &[]);
 
@@ -138,7 +144,9 @@ fn a_returning_partition_is_merged_into_a_full_page_of_the_earliest_records() {
 
     cluster.restart(leader).unwrap();
     expect(&cluster, &BrowseState::LimitReached, &[0, 1, 2], &[]);
-    cluster.run(Command::BrowseMore).unwrap();
+    cluster
+        .run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     expect(&cluster, &BrowseState::Complete, &[0, 1, 2, 3, 4, 5], &[]);
 }
 
@@ -152,10 +160,14 @@ fn a_search_of_all_topics_is_not_complete_without_an_offline_partition() {
     search(&cluster, "", 100);
     expect(&cluster, &BrowseState::Running, &[0, 2, 3, 5], &[1]);
 
-    cluster.run(Command::PauseBrowse).unwrap();
+    cluster
+        .run(SearchAction::Pause.command(SearchSlot::Table))
+        .unwrap();
     cluster.restart(leader).unwrap();
     expect(&cluster, &BrowseState::Paused, &[0, 2, 3, 5], &[]);
-    cluster.run(Command::BrowseMore).unwrap();
+    cluster
+        .run(SearchAction::Continue.command(SearchSlot::Table))
+        .unwrap();
     expect(&cluster, &BrowseState::Complete, &[0, 1, 2, 3, 4, 5], &[]);
 }
 

@@ -79,20 +79,19 @@ fn table(cluster: &Cluster, topic: &str, filter: &str, resume: bool) -> Arc<Brow
         limit: 2,
         ..BrowseQuery::default()
     };
-    finished(
-        cluster,
-        SearchSlot::Table,
-        Command::SearchTable {
-            query,
-            latest_per_key: true,
-            resume,
-        },
-    )
+    let mut request = SearchRequest::new(query);
+    request.selection = RecordSelection::LatestPerKey;
+    request.resume = resume;
+    finished(cluster, SearchSlot::Table, request.into_command())
 }
 
 fn beside(cluster: &Cluster, selection: RecordSelection) -> Arc<BrowseSnapshot> {
-    let (slot, selection) = (SearchSlot::Shown, Some(selection));
-    finished(cluster, slot, Command::SearchBeside { slot, selection })
+    let slot = SearchSlot::Shown;
+    finished(
+        cluster,
+        slot,
+        SearchRequest::for_selection(slot, selection).into_command(),
+    )
 }
 
 fn address(topic: &str, offset: i64) -> RecordAddress {
@@ -128,7 +127,11 @@ fn the_latest_committed_records_are_filtered_afterwards_and_resumed_without_a_re
     cluster.produce("a", "k3", "newer").unwrap();
     assert_eq!(table(&cluster, "a", "", true), first);
 
-    let all = finished(&cluster, SearchSlot::Table, Command::BrowseMore);
+    let all = finished(
+        &cluster,
+        SearchSlot::Table,
+        SearchAction::Continue.command(SearchSlot::Table),
+    );
     assert_eq!((offsets(&all), all.scanned), (vec![599, 598, 597], 602));
     assert_eq!(offsets(&table(&cluster, "a", "", false)), [605, 598]);
 }

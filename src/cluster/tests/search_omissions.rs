@@ -47,14 +47,11 @@ fn start_search(cluster: &Cluster, from: BrowseFrom, latest_per_key: bool) {
         limit: 10,
         ..BrowseQuery::default()
     };
-    let resume = false;
-    cluster
-        .run(Command::SearchTable {
-            query,
-            latest_per_key,
-            resume,
-        })
-        .unwrap();
+    let mut request = SearchRequest::new(query);
+    if latest_per_key {
+        request.selection = RecordSelection::LatestPerKey;
+    }
+    cluster.run(request.into_command()).unwrap();
 }
 
 fn stopped_search(cluster: &Cluster) -> Arc<BrowseSnapshot> {
@@ -90,7 +87,9 @@ fn every_page_has_the_newest_records_in_any_order_of_timestamps() {
             let found = Vec::from_iter(search.rows.iter().map(|row| row.timestamp_ms));
             assert_eq!(found, newest[..page * 10]);
             assert_eq!(search.left_out, None);
-            cluster.run(Command::BrowseMore).unwrap();
+            cluster
+                .run(SearchAction::Continue.command(SearchSlot::Table))
+                .unwrap();
         }
     }
 }

@@ -246,10 +246,7 @@ fn commands_explain_a_group_or_consumer_of_the_other_kind() {
         partition: None,
         from: ReadFrom::Earliest,
     };
-    let regular = Command::StartConsumer {
-        plan: ConsumerPlan { reads, rate: 0.0 },
-        members: 1,
-    };
+    let regular = StartConsumersRequest::new(ConsumerPlan { reads, rate: 0.0 }, 1).into_command();
     let id = cluster.run(regular).unwrap().consumers[0];
     let how = AcknowledgeType::Accept;
     let accept = Command::share(ShareCommand::Acknowledge { id, how });

@@ -441,7 +441,7 @@ impl StepChecker<'_> {
         if matches!(command, Command::ApplyStart { .. }) {
             return mistake(name, "use `make` to apply a start file");
         }
-        if matches!(command.clone().upgrade(), Ok(Command::StartConsumers(_))) {
+        if matches!(command, Command::StartConsumers(_)) {
             return mistake(name, "use `make` to start a consumer");
         }
         if matches!(command, Command::Encode { .. }) {

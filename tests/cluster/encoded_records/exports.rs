@@ -4,8 +4,8 @@ use klar::source::SnapshotSource as _;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 use klar_connection::{ClusterAccess, RegistryAccess, parse_addresses};
 use klar_model::{
-    Command, CommandSuccess, ExportDecoding, ExportPlan, Failure, Isolation, ProduceOne,
-    RecordSubjects, RegistryCommand,
+    Command, CommandSuccess, ExportDecoding, ExportPlan, ExportRequest, Failure, Isolation,
+    ProduceOne, RecordSubjects, RegistryCommand,
 };
 
 use super::*;
@@ -274,38 +274,6 @@ fn a_key_has_the_format_of_its_topic_in_any_range_and_comes_back() {
     assert_eq!(one.stored("back", "key"), one.stored("ids", "key"));
 }
 
-/// Releases ignore unknown fields of a request, but refuse an unknown command.
-#[cfg(unix)]
-#[test]
-fn an_earlier_klar_refuses_the_options_instead_of_ignoring_them() {
-    use std::io::{BufRead as _, BufReader, Write as _};
-    let dir = fresh_dir();
-    let listener = std::os::unix::net::UnixListener::bind(dir.path().join("ctl.sock")).unwrap();
-    let earlier = std::thread::spawn(move || {
-        let (mut stream, mut request) = (listener.accept().unwrap().0, String::new());
-        BufReader::new(&stream).read_line(&mut request).unwrap();
-        let failure =
-            json!({"name": "NOT_UNDERSTOOD", "what": "unknown variant", "what_to_do": ""});
-        writeln!(stream, "{}", json!({"failed": failure})).unwrap();
-        serde_json::from_str::<Value>(&request).unwrap()
-    });
-    let mut ctl = command();
-    ctl.args([
-        "ctl",
-        "consume",
-        "orders",
-        "--where",
-        "value.id == 1",
-        "--data-dir",
-    ]);
-    let error = error_of(&ctl.arg(dir.path()).output().unwrap());
-    assert_has(&error, &["the running klar is older", "--where"]);
-    assert_eq!(
-        earlier.join().unwrap()["command"]["command"],
-        "export_decoded"
-    );
-}
-
 fn open_remote(one: &RegistryKlar) -> RemoteSource {
     let mut access = ClusterAccess::plain(parse_addresses(&one.klar.ready.bootstrap).unwrap());
     access.registry = Some(RegistryAccess::from_url(&one.url).unwrap());
@@ -353,18 +321,18 @@ fn a_remote_cluster_encodes_once_it_is_unlocked_and_fails_an_export_without_its_
     assert_eq!(run(&remote, produce.clone()).unwrap_err().name, "LOCKED");
     run(&remote, Command::Unlock { minutes: 5 }).unwrap();
     run(&remote, produce).unwrap();
-    let export = |name: &str| Command::ExportDecoded {
-        plan: Box::new(ExportPlan {
+    let export = |name: &str| {
+        let plan = ExportPlan {
             topic: "orders".into(),
             file: one.path(name).into(),
             ..ExportPlan::default()
-        }),
-        isolation: Isolation::default(),
-        decoding: ExportDecoding {
+        };
+        let decoding = ExportDecoding {
             decode: true,
             filter: "value.id == 4".into(),
             ..ExportDecoding::default()
-        },
+        };
+        ExportRequest::new(plan, Isolation::default(), decoding).into_command()
     };
     run(&remote, export("first.txt")).unwrap();
     let text = std::fs::read_to_string(one.path("first.txt")).unwrap();

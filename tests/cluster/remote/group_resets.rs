@@ -31,7 +31,7 @@ fn start_member(protocol: MemberProtocol, commit: CommitWhen) -> Command {
         max_poll_records: 10,
     });
     let plan = ConsumerPlan { reads, rate: 0.0 };
-    Command::StartConsumer { plan, members: 1 }
+    StartConsumersRequest::new(plan, 1).into_command()
 }
 
 /// A member has read three records from each of two topics.

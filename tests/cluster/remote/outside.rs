@@ -39,11 +39,7 @@ fn search_table(watcher: &Watcher) {
         limit: 10,
         ..BrowseQuery::default()
     };
-    let search = Command::SearchTable {
-        query,
-        latest_per_key: false,
-        resume: false,
-    };
+    let search = SearchRequest::new(query).into_command();
     watcher.run(search).unwrap();
 }
 
@@ -260,11 +256,14 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
     assert_eq!(refusal(delete.clone()), "LOCKED");
 
     watcher
-        .run(Command::Browse(BrowseQuery {
-            topic: "t".into(),
-            limit: 1,
-            ..Default::default()
-        }))
+        .run(
+            SearchRequest::new(BrowseQuery {
+                topic: "t".into(),
+                limit: 1,
+                ..Default::default()
+            })
+            .into_command(),
+        )
         .unwrap();
     watcher.until("reading needs no unlocking", |snapshot| {
         snapshot
@@ -329,7 +328,7 @@ fn a_group_is_monitored_only_while_its_offsets_are_polled() {
     });
     let plan = ConsumerPlan { reads, rate: 0.0 };
     cluster
-        .run(Command::StartConsumer { plan, members: 1 })
+        .run(StartConsumersRequest::new(plan, 1).into_command())
         .unwrap();
     cluster
         .wait_until("the group", |own| own.group("billing").is_some())

@@ -7,9 +7,7 @@ use clap::Args;
 use klar_diagnosis::{
     LiveResetPreview, ResetEffect, ResetRow, reset_group_command, reset_state_sentence,
 };
-use klar_model::{
-    ClusterSnapshot, Failure, GroupReset, GroupResetMode, GroupResetState, MovedOffset,
-};
+use klar_model::{ClusterSnapshot, Failure, GroupReset, GroupResetMode, GroupResetState};
 use klar_start_file::parse_duration_ms;
 use serde_json::json;
 
@@ -69,10 +67,6 @@ pub fn run(
         // The application may have committed since the snapshot.
         let moved_rows = rows.iter_mut().filter(|row| row.becomes.is_some());
         for (row, moved) in moved_rows.zip(&applied.partitions) {
-            if let Some(warning) = outdated_target_warning(row, moved) {
-                print_warning(&warning);
-                preview.warnings.push(warning);
-            }
             (row.now, row.becomes) = (moved.before, Some(moved.after));
         }
         let effects = rows.iter().map(|row| ResetEffect::of(snapshot, group, row));
@@ -105,15 +99,6 @@ pub fn run(
         print_line(&sentence)?;
     }
     failure.map_or(Ok(()), |failure| Err(CtlError::Failed(failure)))
-}
-
-/// An older klar ignores that a target is relative, which shows only if the group has committed since the preview.
-fn outdated_target_warning(row: &ResetRow, moved: &MovedOffset) -> Option<String> {
-    let wanted = row.relative?.target(moved.before?);
-    (row.becomes == Some(moved.after) && moved.after != wanted).then(|| {
-format!("{}-{} was moved to the previewed offset {} instead of {wanted}, because the running klar is older than \
-             this program. Restart it with this version.", row.topic, row.partition, moved.after)
-})
 }
 
 fn fetch_reset(
@@ -162,30 +147,4 @@ fn failure_of(reset: &GroupReset) -> Option<Failure> {
         .state
         .is_trouble()
         .then(|| Failure::new("NOT_CONFIRMED", reset_state_sentence(reset), ""))
-}
-
-#[cfg(test)]
-mod tests {
-    use klar_base::ids::{Offset, PartitionIndex};
-    use klar_diagnosis::ResetTo;
-
-    use super::*;
-
-    #[test]
-    fn a_shift_from_an_outdated_commit_gets_a_warning() {
-        let place = ("t".to_owned(), PartitionIndex(0));
-        let row = ResetRow::new(place, Some(Offset(50)), Offset(0), Offset(90));
-        let row = row.to(&ResetTo::Shift(-10));
-
-        for (before, after, warns) in [(50, 40, false), (60, 50, false), (60, 40, true)] {
-            let moved = MovedOffset {
-                topic: row.topic.clone(),
-                partition: row.partition,
-                before: Some(Offset(before)),
-                after: Offset(after),
-                relative: None,
-            };
-            assert_eq!(outdated_target_warning(&row, &moved).is_some(), warns);
-        }
-    }
 }

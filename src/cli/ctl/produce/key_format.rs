@@ -10,7 +10,7 @@ use klar_model::{Command, Failure, FormatChoice, KeyEncoding, KeyPlacement, Reco
 
 use super::ProduceArguments;
 use crate::cli::control_client::execute;
-use crate::cli::error::{CtlError, explain_older_klar, unsupported_by_older_klar};
+use crate::cli::error::CtlError;
 
 /// What becomes of the typed keys. By default they are written as they are.
 #[derive(Debug, Default)]
@@ -59,12 +59,9 @@ impl ProduceKeys {
         };
 
         let done = execute(dir, Command::sample_keys(&arguments.topic, format.clone()));
-        let sample = done
-            .map_err(|error| explain_older_klar(error, "--key-format"))?
-            .key_placement;
-        // An older klar responds without the keys, and would ignore the format too.
+        let sample = done?.key_placement;
         let stored = sample.as_ref().and_then(|sample| sample.stored.clone());
-        let stored = stored.ok_or_else(|| unsupported_by_older_klar("--key-format"))?;
+        let stored = stored.ok_or(CtlError::UnexpectedResponse)?;
 
         let encoder = TypedKeyEncoder::new(&stored);
         if let Some(why) = encoder.schema_file_error(&format) {

@@ -278,7 +278,7 @@ fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnap
         }
 
         if is_interrupted && has_waited {
-            // Its counts are final only if it sends nothing more. An older klar refuses this, and lets it run.
+            // Its counts are final only if it sends nothing more. It may have ended meanwhile.
             let how = EndTransaction::Crash;
             let _ = execute(dir, Command::EndTransaction { producer: id, how });
             has_given_up = true;

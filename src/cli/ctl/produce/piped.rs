@@ -19,7 +19,7 @@ use klar_files::{
 };
 use klar_model::amounts::pluralize;
 use klar_model::{
-    Acks, Command, CommandSuccess, FailedLine, FailedWrites, Failure, FailureKind, FileFormat,
+    Command, CommandSuccess, FailedLine, FailedWrites, Failure, FailureKind, FileFormat,
     FileReadSettings, RecordPart, RecordSubjects, STDIN_FILE_NAME, WriteCounts, WriteOutcome,
 };
 
@@ -420,15 +420,12 @@ impl PipedLineSender<'_> {
         let lost = |error: CtlError, name: &str| Failure::new(name, error.to_string(), "");
         let (mut failure, writes) = match transfer::write(self.dir, command, self.interrupted) {
             Ok(done) => {
-                let assumed = assumed_counts(self.arguments.acks, records);
-                self.counts += done.writes.map_or(assumed, |counts| *counts);
+                self.counts += *done.writes.unwrap_or_default();
                 return Ok(());
             }
             Err(CtlError::FailedWrite(failure, writes)) => (failure, *writes),
-            Err(CtlError::Failed(failure)) if failure.is(FailureKind::NotUnderstood) => {
-                return Err(CtlError::Failed(failure));
-            }
-            // An older klar does not report how far it got with a batch.
+            Err(error @ CtlError::OtherVersion) => return Err(error),
+            // A failure without counts, as when klar stops, does not say how far the batch has got.
             Err(CtlError::Failed(failure)) if batch.is_some() => {
                 (failure, all(WriteOutcome::Unknown))
             }
@@ -446,10 +443,7 @@ impl PipedLineSender<'_> {
             // The report would replace the remedy of an import that has not started. A line's own remedy is about files.
             let is_refused =
                 writes.counts.has_uncounted_rest && !failure.is(FailureKind::Cancelled);
-            let line = writes
-                .line
-                .clone()
-                .or_else(|| line_of_older_klar(&failure.what));
+            let line = writes.line.clone();
             match (line.map(|line| self.line_text(line)), is_refused) {
                 (Some(cause), true) => {
                     failure.what = format!("{}. {LINE_REMEDY}", cause.trim_end_matches('.'));
@@ -506,29 +500,6 @@ impl PipedLineSender<'_> {
     }
 }
 
-/// An older klar names the line only in its text, whose wording cannot change any more.
-fn line_of_older_klar(what: &str) -> Option<FailedLine> {
-    let (place, reason) = what
-        .strip_prefix("standard input, line ")?
-        .split_once(": ")?;
-    let (number, column) = match place.split_once(", column ") {
-        Some((number, column)) => (number, Some(column.to_owned())),
-        None => (place, None),
-    };
-    Some(FailedLine::new(number.parse().ok()?, column, reason))
-}
-
-/// The counts of a successful write, which an older klar does not report.
-fn assumed_counts(acks: Acks, records: u64) -> WriteCounts {
-    if acks != Acks::None {
-        return WriteCounts::of(WriteOutcome::Written, records);
-    }
-
-    let mut counts = WriteCounts::of(WriteOutcome::Unknown, records);
-    counts.unacknowledged = records;
-    counts
-}
-
 /// The number of lines of the input that the first `records` of a batch take, with the empty ones between them.
 fn lines_of_records(batch: &SpooledStdin, mut records: u64) -> io::Result<u64> {
     let file = BufReader::new(fs::File::open(batch.file())?);
@@ -541,34 +512,4 @@ fn lines_of_records(batch: &SpooledStdin, mut records: u64) -> io::Result<u64> {
         lines += 1;
     }
     Ok(lines)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_line_that_an_older_klar_names_is_recovered_from_its_text() {
-        let line = |column| Some(FailedLine::new(12, column, "`x` is wrong: no"));
-        for (what, expected) in [
-            ("standard input, line 12: `x` is wrong: no", line(None)),
-            (
-                "standard input, line 12, column key: `x` is wrong: no",
-                line(Some("key".to_owned())),
-            ),
-            ("standard input, `x` is wrong: no", None),
-        ] {
-            assert_eq!(line_of_older_klar(what), expected);
-            if let Some(line) = expected {
-                assert_eq!(line.text(STDIN_FILE_NAME), what);
-            }
-        }
-    }
-
-    #[test]
-    fn lines_that_an_older_klar_sent_with_acks_0_do_not_count_as_written() {
-        let sentence = |acks| assumed_counts(acks, 2).sentence(None);
-        assert_eq!(sentence(Acks::Leader), "Wrote 2 records.");
-        assert!(sentence(Acks::None).starts_with("Sent 2 records. With acks=0"));
-    }
 }

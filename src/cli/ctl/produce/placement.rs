@@ -22,7 +22,7 @@ use super::ProduceArguments;
 use super::key_format::ProduceKeys;
 use crate::cli::control_client::{execute, fetch_snapshot};
 use crate::cli::ctl::transfer::{PROGRESS_INTERVAL, clear_progress, show_progress};
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::print::{is_json, print_as_json, print_success, print_warning};
 
 /// How much of a file is searched for keys with named partitions.
@@ -106,8 +106,8 @@ impl ProducePlacement {
 
         let sample = match decided.topic_sample(dir, &arguments.topic) {
             Ok(sample) => sample,
-            Err(error) if is_auto => return Err(explain_older_klar(error, "--partition-by")),
-            // The default needs no sample, which an older klar cannot take. The write reports any other problem.
+            Err(error) if is_auto => return Err(error),
+            // The default needs no sample, and the write reports the problem.
             Err(_) => return Ok(decided),
         };
         let is_tombstone = arguments.value.is_none()

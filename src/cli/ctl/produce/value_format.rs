@@ -9,7 +9,7 @@ use klar_model::{Command, Failure, FormatChoice, RecordPart, StoredValues, Value
 
 use super::ProduceArguments;
 use crate::cli::control_client::execute;
-use crate::cli::error::{CtlError, explain_older_klar, unsupported_by_older_klar};
+use crate::cli::error::CtlError;
 
 /// What the running klar needs to encode the values, which may be those of `file`; `None` writes them as they are.
 pub fn sample(
@@ -34,12 +34,10 @@ pub fn sample(
         },
         None,
     );
-    let done =
-        execute(dir, command).map_err(|error| explain_older_klar(error, "--value-format"))?;
+    let done = execute(dir, command)?;
 
-    // An older klar responds without the values, and would ignore the format too.
     let values = done.key_placement.and_then(|sample| sample.values.clone());
-    let values = values.ok_or_else(|| unsupported_by_older_klar("--value-format"))?;
+    let values = values.ok_or(CtlError::UnexpectedResponse)?;
     let encoder = TypedValueEncoder::new(Arc::clone(&values));
     if let Some(why) = encoder.schema_file_error() {
         return Err(CtlError::Failed(schema_file_failure(why)));

@@ -9,7 +9,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use klar_model::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
+use klar_model::{Command, SecurityCommand, UserPassword, one_line};
 use klar_start_file::read_password;
 use serde::Serialize;
 
@@ -97,12 +97,7 @@ fn password(user: &str, file: Option<&Path>) -> Result<UserPassword, String> {
 }
 
 fn change(dir: &Path, command: SecurityCommand) -> Result<(), CtlError> {
-    execute_and_print(dir, Command::Security(Box::new(command))).map_err(|error| match error {
-        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => CtlError::Usage(
-            "the running klar is an older version, which has no users, ACLs or quotas; restart it with this version".into(),
-        ),
-        other => other,
-    })
+    execute_and_print(dir, Command::Security(Box::new(command)))
 }
 
 /// Prints one line for each item: its JSON, or its columns.

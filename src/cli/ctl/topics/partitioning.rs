@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::KeyHash;
-use klar_cluster::control::{ControlRequest, SocketRequest};
 use klar_decode::RecordExpression;
 use klar_model::{
     Failure, FormatChoice, KeyHashChoice, LargeKey, PartitionSpread, PartitioningPreview,
@@ -12,7 +11,7 @@ use klar_model::{
 };
 
 use crate::cli::ctl::transfer;
-use crate::cli::error::{CtlError, explain_older_klar};
+use crate::cli::error::CtlError;
 use crate::cli::print::{
     comma_separated, counted, is_json, labelled, or_dash, print_as_json, print_line, print_section,
 };
@@ -58,12 +57,7 @@ pub fn run(
         Some(KeyHashChoice::Auto) | None => None,
     };
 
-    let command = request.into_command();
-    let request = SocketRequest::Public(ControlRequest::Run {
-        command: command.clone(),
-    });
-    let done = transfer::await_outcome(dir, request, &command)
-        .map_err(|error| explain_older_klar(error, "--dry-run"))?;
+    let done = transfer::await_outcome(dir, &request.into_command())?;
     let Some(preview) = done.partitioning else {
         let failure = Failure::new("NO_PREVIEW", done.sentence, "Run the command again");
         return Err(CtlError::Failed(failure));

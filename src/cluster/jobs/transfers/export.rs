@@ -17,6 +17,7 @@ use klar_model::{
     ReadOmission, RecordFormat, RecordPart, SchemaQuery,
 };
 use klar_os::AtomicFile;
+use tokio::sync::mpsc;
 
 use super::follow::FollowedTopic;
 use super::selected_records::SelectedRecords;
@@ -26,7 +27,7 @@ use crate::clients::decoding::{
 };
 use crate::clients::key_sampling::sample_formats;
 use crate::jobs::JobContext;
-use crate::link::{ExportClient, ExportOutput, TransferProgress, TransferResult};
+use crate::link::{ExportOutput, TransferProgress, TransferResult};
 
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.
@@ -36,7 +37,7 @@ const WRITE_BYTES: usize = 512 * 1024;
 pub enum ExportSink {
     File,
     /// A client of the control socket. The plan's file is ignored.
-    ControlClient(ExportClient),
+    ControlClient(mpsc::Sender<ExportOutput>),
 }
 
 pub async fn export(
@@ -104,7 +105,7 @@ async fn write_file(
 async fn stream_to_client(
     context: &JobContext,
     request: &ExportRequest,
-    client: ExportClient,
+    client: mpsc::Sender<ExportOutput>,
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<CommandSuccess, Failure> {
     let streamed = async {
@@ -119,14 +120,13 @@ async fn stream_to_client(
             // A disconnect in the meantime is detected below.
             if !text.is_empty() {
                 let _ = client
-                    .output
                     .send(ExportOutput::Text(std::mem::take(&mut text)))
                     .await;
             }
             // After the last record, the result reports the omissions.
             if has_more {
-                for omission in export.take_new_omissions(&client) {
-                    let _ = client.output.send(ExportOutput::LeftOut(omission)).await;
+                for omission in export.take_new_omissions() {
+                    let _ = client.send(ExportOutput::LeftOut(omission)).await;
                 }
             }
         }
@@ -142,7 +142,7 @@ async fn stream_to_client(
     };
     tokio::select! {
         biased;
-        () = client.output.closed() => Ok(CommandSuccess {
+        () = client.closed() => Ok(CommandSuccess {
             sentence: format!("The export of {} was cancelled by the client.", request.plan.topic),
             ..CommandSuccess::default()
         }),
@@ -273,12 +273,10 @@ impl RunningExport {
     }
 
     /// What a client that follows the topic has not been sent yet. Such an export may never have a result.
-    fn take_new_omissions(&mut self, client: &ExportClient) -> Vec<ReadOmission> {
+    fn take_new_omissions(&mut self) -> Vec<ReadOmission> {
         match &mut self.followed {
-            Some(followed) if client.streams_omissions => {
-                followed.take_new_omissions(self.selected.omissions())
-            }
-            _ => Vec::new(),
+            Some(followed) => followed.take_new_omissions(self.selected.omissions()),
+            None => Vec::new(),
         }
     }
 

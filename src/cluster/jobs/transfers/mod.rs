@@ -30,7 +30,7 @@ pub use self::import::ImportTransactionConfig;
 use self::partitioning::KeptSamples;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;
-use crate::link::{ClusterRequest, ExportClient, TransferProgress, TransferResult, TransferUpdate};
+use crate::link::{ClusterRequest, ExportOutput, TransferProgress, TransferResult, TransferUpdate};
 
 const MAX_RUNNING: usize = 8;
 /// An export that follows its topic never ends, so such exports must leave transfers and control connections to others.
@@ -190,15 +190,15 @@ impl RunningTransfers {
         }
     }
 
-    /// Streams records as text to a control client, or writes the file that it asks for.
+    /// Streams records as text to a control client.
     pub fn stream_records(
         &mut self,
         now: Time,
         id: CommandId,
         export: Box<ExportRequest>,
-        client: Option<ExportClient>,
+        client: mpsc::Sender<ExportOutput>,
     ) -> Option<CommandResult> {
-        let sink = client.map_or(ExportSink::File, ExportSink::ControlClient);
+        let sink = ExportSink::ControlClient(client);
         self.spawn(now, id, TransferRequest::Export(export, sink))
     }
 

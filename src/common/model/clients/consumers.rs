@@ -203,11 +203,6 @@ pub fn check_client_id_prefix(prefix: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub fn invalid_prefix_failure(what: String) -> Failure {
-    let what_to_do = "Give one prefix, such as billing, to a command that starts consumers";
-    Failure::new("INVALID_CLIENT_ID_PREFIX", what, what_to_do)
-}
-
 /// One of klar's own consumers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConsumerSnapshot {

@@ -6,7 +6,7 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId
 use klar_base::wall_clock::WallTime;
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
+use crate::{ProduceOne, ProducerPlan};
 
 /// The most transactional ids that one broker reports. Those with a transaction in progress come first.
 pub const TRANSACTIONS_SHOWN: usize = 2_000;
@@ -209,29 +209,6 @@ pub enum EndTransaction {
     Abort,
     /// The producer is killed, as by `kill -9`. Its transaction stays open until the coordinator aborts it.
     Crash,
-}
-
-/// Consumers with an isolation level.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct IsolatedPlan {
-    pub consumer: ConsumerPlan,
-    pub isolation: Isolation,
-}
-
-impl IsolatedPlan {
-    /// The command that starts `members` such consumers.
-    pub fn start(self, members: u32) -> Command {
-        match self.isolation {
-            Isolation::ReadUncommitted => Command::StartConsumer {
-                plan: self.consumer,
-                members,
-            },
-            Isolation::ReadCommitted => Command::StartIsolated {
-                plan: Box::new(self),
-                members,
-            },
-        }
-    }
 }
 
 /// How much of a compacted partition is clean, and what the cleaner does.

@@ -30,7 +30,7 @@ pub struct BrowseQuery {
     pub in_key: bool,
     pub in_value: bool,
     pub in_headers: bool,
-    /// Stops after this many matches (at most [`MAX_BROWSE_ROWS`]); `BrowseMore` continues.
+    /// Stops after this many matches (at most [`MAX_BROWSE_ROWS`]); [`crate::SearchAction::Continue`] goes on.
     pub limit: usize,
 }
 

@@ -1,11 +1,9 @@
 //! The commands that the window and `klar ctl` can send. Every command's outcome appears in a later snapshot.
 //!
-//! A released variant cannot gain a field, so a new one carries one `#[non_exhaustive]` request. `superseded` converts the
-//! variants that such a request has replaced.
+//! A new variant carries one request, so that a later option is a field.
 
 mod browse;
 mod requests;
-mod superseded;
 mod table;
 
 use std::path::PathBuf;
@@ -18,10 +16,9 @@ pub use self::browse::{BrowseFrom, BrowseQuery, MAX_BROWSE_ROWS};
 pub use self::requests::*;
 pub use self::table::{CommandEffect, CommandProperty};
 use super::{
-    ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, InjectionRule,
-    IsolatedPlan, Isolation, OneTransaction, RecordSubjects, RegistryCommand, ResolvedSchema,
-    SecurityCommand, ShareCommand, StartFrom, TopicFormats, TrafficCommand, TrafficPage,
-    TransactionalPlan,
+    EndTransaction, ImportPlan, InjectionRule, OneTransaction, RecordSubjects, RegistryCommand,
+    ResolvedSchema, SecurityCommand, ShareCommand, StartFrom, TopicFormats, TrafficCommand,
+    TrafficPage, TransactionalPlan,
 };
 
 /// Identifies a command so that its outcome can be found in a later snapshot.
@@ -388,74 +385,6 @@ pub enum Command {
     },
     /// Stops the whole program cleanly.
     Stop,
-
-    // These variants are released, and superseded by the requests above. `Command::upgrade` converts them.
-    /// Starts `members` consumers with the same plan. Static members get their number appended to their name.
-    StartConsumer {
-        plan: ConsumerPlan,
-        members: u32,
-    },
-    /// Like [`Command::StartConsumer`], with an isolation level.
-    StartIsolated {
-        plan: Box<IsolatedPlan>,
-        members: u32,
-    },
-    /// Like [`Command::StartIsolated`], with the members' `max.poll.interval.ms`.
-    #[doc(hidden)]
-    StartWithPollInterval {
-        plan: Box<IsolatedPlan>,
-        members: u32,
-        max_poll_interval_ms: i32,
-    },
-    /// Runs a command that starts consumers, and gives them the client ids `PREFIX-ID`. Share consumers have no prefix.
-    #[doc(hidden)]
-    WithClientIdPrefix {
-        prefix: String,
-        run: Box<Command>,
-    },
-    /// Writes records of a topic to a file.
-    ExportRecords(ExportPlan),
-    /// As [`Command::ExportRecords`], with an isolation level.
-    ExportIsolated {
-        plan: Box<ExportPlan>,
-        isolation: Isolation,
-    },
-    /// Like [`Command::ExportIsolated`], with a filter on decoded fields, and optionally with decoded output.
-    #[doc(hidden)]
-    ExportDecoded {
-        plan: Box<ExportPlan>,
-        isolation: Isolation,
-        decoding: ExportDecoding,
-    },
-    /// Replaces the running browse, if any.
-    Browse(BrowseQuery),
-    /// Like [`Command::Browse`], but it decodes the records, and the filter may also be a `/regex/` or a CEL
-    /// expression. An empty topic name searches all topics that are not internal.
-    SearchRecords(BrowseQuery),
-    /// Like [`Command::SearchRecords`]. With `resume`, the same search continues if it is the current one, or was kept
-    /// when a search of another topic replaced it.
-    #[doc(hidden)]
-    SearchTable {
-        query: BrowseQuery,
-        latest_per_key: bool,
-        resume: bool,
-    },
-    /// Reads listed records or the versions of a key, in place of the slot's search. `None` frees the slot.
-    #[doc(hidden)]
-    SearchBeside {
-        slot: super::SearchSlot,
-        selection: Option<super::RecordSelection>,
-    },
-    /// Continues a browse that stopped at its limit or was paused.
-    BrowseMore,
-    PauseBrowse,
-    StopBrowse,
-    /// Pauses a slot's search, which keeps its rows, or continues it.
-    #[doc(hidden)]
-    PauseSearch {
-        slot: super::SearchSlot,
-        paused: bool,
-    },
 }
 
 impl Command {

@@ -55,8 +55,6 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
     use {crate::BrokerAction as B, crate::ConsumerRequest as C, crate::ProducerRequest as P, RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
 
     match command {
-        crate::superseded_command!() => command.clone().upgrade().map_or((LocalOnly, &[]), |current| row(&current)),
-
         CreateTopic { .. } => (Writes, &[]),
         AddPartitions { .. } => (Writes, &[LessonScoped]),
         DeleteTopic { .. } | AlterBrokers { .. } => (Writes, &[Destructive]),

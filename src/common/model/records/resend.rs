@@ -82,9 +82,6 @@ pub struct ResendPreview {
     pub warnings: Vec<String>,
     pub spans: ResendSpans,
     pub digest: String,
-    /// Repeats [`ResendRequest::keep_headers`], which an older klar ignores.
-    #[serde(default)]
-    pub keeps_headers: bool,
     /// Unlike a warning, an omission does not call for a confirmation.
     #[serde(default)]
     pub left_out: Vec<ReadOmission>,

@@ -46,14 +46,13 @@ impl InputWriter {
         Ok(())
     }
 
-    fn command_line(&self, id: CommandId, command: Command) -> Result<Vec<u8>, Failure> {
+    fn command_line(&self, id: CommandId, mut command: Command) -> Result<Vec<u8>, Failure> {
         let not_sent = |error: io::Error| Failure {
             name: "COMMAND_NOT_SENT".into(),
             what: format!("The command cannot be sent to the attached cluster: {error}"),
             what_to_do: String::new(),
         };
 
-        let mut command = command.upgrade()?;
         for file in files_of(&mut command) {
             if !self.shares_files {
                 return Err(Failure {

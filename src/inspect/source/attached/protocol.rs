@@ -12,8 +12,9 @@ use klar_model::{
 use serde::{Deserialize, Serialize};
 
 /// Both sides must have this format, because the window relies on every command and field that it knows. Raise it with
-/// any change to messages, commands or snapshots that the other side would refuse or misread.
-pub const STREAM_FORMAT: u32 = 18;
+/// any change to messages, commands or snapshots that the other side would refuse or misread. `klar ctl` states it
+/// with each request, so the same holds for the requests of the control socket.
+pub const STREAM_FORMAT: u32 = 19;
 /// Named in the message about another format.
 pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
@@ -150,7 +151,7 @@ mod tests {
         ];
         assert_eq!(
             (STREAM_FORMAT, counts),
-            (18, [5, 107, 71]),
+            (19, [5, 92, 71]),
             "raise STREAM_FORMAT together with these counts"
         );
     }

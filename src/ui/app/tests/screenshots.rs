@@ -582,10 +582,9 @@ fn open_shop(stage: &mut LiveWindow) {
     for (group, topic, members, rate) in
         [("billing", "orders", 2, 4.0), ("fraud", "payments", 1, 0.0)]
     {
-        stage.send(Command::StartConsumer {
-            plan: consumer_plan(group, topic, rate),
-            members,
-        });
+        stage.send(
+            StartConsumersRequest::new(consumer_plan(group, topic, rate), members).into_command(),
+        );
     }
 }
 

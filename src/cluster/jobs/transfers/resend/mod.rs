@@ -38,7 +38,6 @@ pub async fn resend(
     let mut resender = None;
     let work = async {
         let mut checked = CheckedResend::read(context, request, reporter).await?;
-        checked.preview.keeps_headers = request.keep_headers;
         checked.router.warnings.add_to(&mut checked.preview);
         if request.dry_run || checked.preview.records == 0 {
             return Ok(checked.preview);
