@@ -17,7 +17,7 @@ use klar_model::{
 };
 use klar_protocol::records::batches;
 
-use crate::clients::browse::{RecordMatcher, STEP_BYTES, STEP_TIME, SearchMode};
+use crate::clients::browse::{RecordMatcher, STEP_BYTES, STEP_TIME};
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::clients::registry_client::{SchemaResult, TopicKeys};
 use crate::clients::span_length;
@@ -100,7 +100,7 @@ impl ActivityReads {
 
         Ok(ActivityReads {
             reader: RangeReader::new(Consumer::new(config)),
-            matcher: RecordMatcher::new(&query, SearchMode::Decoded)?,
+            matcher: RecordMatcher::new(&query)?,
             decoders: BTreeMap::new(),
             formats: Arc::default(),
             loads_whole_records,

@@ -23,7 +23,7 @@ impl RecordBrowser {
         // A live tail would lose its rows, which is too much for a schema that may still be missing.
         let may_find_more =
             self.matcher.has_missed_schemas() && self.query.from != BrowseFrom::LiveTail;
-        let is_outdated = self.matcher.is_decoding() && (has_other_formats || may_find_more);
+        let is_outdated = has_other_formats || may_find_more;
 
         (is_outdated && (self.all_topics.is_none() || is_listed)).then(|| {
             let mut request = SearchRequest::new(self.query.clone());
@@ -31,7 +31,7 @@ impl RecordBrowser {
             request.until_ms = self.until_ms;
             SearchPlan {
                 held_back: self.held_back,
-                ..SearchPlan::decoded(Box::new(request), formats, None)
+                ..SearchPlan::new(Box::new(request), formats, None)
             }
         })
     }

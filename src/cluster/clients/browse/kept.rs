@@ -79,7 +79,6 @@ impl KeptSearches {
 impl RecordBrowser {
     pub fn is_resumed_by(&self, request: &SearchRequest) -> bool {
         request.resume
-            && self.matcher.is_decoding()
             && (&self.query, &self.selector.selection) == (&request.query, &request.selection)
             && self.until_ms == request.until_ms
             && !matches!(self.state(), BrowseState::Failed(_))

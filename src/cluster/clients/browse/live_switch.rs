@@ -69,7 +69,6 @@ impl RecordBrowser {
             && request.selection.is_all()
             && self.selector.selection.is_all()
             && self.all_topics.is_none()
-            && self.matcher.is_decoding()
     }
 
     /// Call it on a new search for whose request [`RecordBrowser::is_switched_by`] holds.

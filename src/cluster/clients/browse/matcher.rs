@@ -25,15 +25,7 @@ const MAX_WIDE_ROW_BYTES: usize = 64 * 1024 * 1024;
 /// What a header takes besides its name and value.
 const HEADER_OVERHEAD_BYTES: usize = 48;
 
-/// Whether a search works on the stored bytes or on decoded records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SearchMode {
-    RawBytes,
-    Decoded,
-}
-
 pub struct RecordMatcher {
-    mode: SearchMode,
     filter: RecordFilter,
     pub decoder: RecordDecoder,
     pub topic: String,
@@ -53,24 +45,18 @@ pub struct RecordMatcher {
 impl RecordMatcher {
     /// # Errors
     /// The filter has a syntax error.
-    pub fn new(query: &BrowseQuery, mode: SearchMode) -> Result<RecordMatcher, Failure> {
+    pub fn new(query: &BrowseQuery) -> Result<RecordMatcher, Failure> {
         let scope = SearchScope {
             key: query.in_key,
             value: query.in_value,
             headers: query.in_headers,
         };
-        let filter = match mode {
-            SearchMode::RawBytes => RecordFilter::in_raw_bytes(&query.filter, scope),
-            SearchMode::Decoded => {
-                RecordFilter::parse(&query.filter, scope).map_err(|error| Failure {
-                    name: "INVALID_FILTER".into(),
-                    what: error.message,
-                    what_to_do: "Correct the filter.".into(),
-                })?
-            }
-        };
+        let filter = RecordFilter::parse(&query.filter, scope).map_err(|error| Failure {
+            name: "INVALID_FILTER".into(),
+            what: error.message,
+            what_to_do: "Correct the filter.".into(),
+        })?;
         Ok(RecordMatcher {
-            mode,
             absent_fields: AbsentFields::of(&filter),
             filter,
             decoder: RecordDecoder::new(&query.topic, TopicFormats::default()),
@@ -93,10 +79,6 @@ impl RecordMatcher {
         self.row_topic = name_in_rows.then(|| topic.into());
     }
 
-    pub fn is_decoding(&self) -> bool {
-        self.mode == SearchMode::Decoded
-    }
-
     /// Whether records may have stayed undecoded because a schema was not found.
     pub fn has_missed_schemas(&self) -> bool {
         self.has_failed_lookup && (self.has_undecoded_row || self.undecodable > 0)
@@ -116,9 +98,7 @@ impl RecordMatcher {
     }
 
     pub fn add_to_sample(&mut self, fetched: &FetchedRecords) {
-        if self.is_decoding() {
-            sample_fetched(&mut self.decoder, fetched);
-        }
+        sample_fetched(&mut self.decoder, fetched);
     }
 
     pub fn is_short_of_memory(&self) -> bool {
@@ -162,27 +142,22 @@ impl RecordMatcher {
         } else {
             FieldTreeLimit::WIDE_ROW
         };
-        let decoded = self
-            .is_decoding()
-            .then(|| self.decoder.decode(record, limit));
-        let decoded = decoded.transpose()?;
-        let whole = match decoded.as_ref().zip(whole_bytes_left) {
-            Some((decoded, bytes_left)) => self.whole_record(record, decoded, bytes_left)?,
+        let decoded = self.decoder.decode(record, limit)?;
+        let whole = match whole_bytes_left {
+            Some(bytes_left) => self.whole_record(record, &decoded, bytes_left)?,
             None => None,
         };
 
         let has_failed =
             |part: &Option<DecodedPart>| part.as_ref().is_some_and(|part| part.fields.is_err());
-        self.has_undecoded_row |= decoded
-            .as_ref()
-            .is_some_and(|one| has_failed(&one.key) || has_failed(&one.value));
+        self.has_undecoded_row |= has_failed(&decoded.key) || has_failed(&decoded.value);
 
         let prefix =
             |bytes: Option<&[u8]>| bytes.map(|bytes| bytes[..bytes.len().min(ROW_BYTES)].to_vec());
         let len = |bytes: Option<&[u8]>| bytes.map_or(0, |bytes| bytes.len() as u64);
         let row = BrowseRow {
             whole,
-            decoded,
+            decoded: Some(decoded),
             topic: self.row_topic.clone(),
             partition: record.partition,
             offset: record.offset,

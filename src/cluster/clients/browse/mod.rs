@@ -39,7 +39,7 @@ use klar_model::{
 };
 use klar_protocol::records::BatchError;
 use live_switch::LiveSwitch;
-pub use matcher::{RecordMatcher, SearchMode};
+pub use matcher::RecordMatcher;
 use missing::MissingPartitions;
 use order::OrderCheck;
 pub use plan::SearchPlan;
@@ -133,7 +133,7 @@ impl RecordBrowser {
         let mut browser = RecordBrowser {
             reader,
             selector: RecordSelector::new(selection),
-            matcher: RecordMatcher::new(&query, plan.mode)?,
+            matcher: RecordMatcher::new(&query)?,
             rows: MatchedRows::new(query.limit),
             aborted: AbortedRows::default(),
             topic: query.topic.clone(),

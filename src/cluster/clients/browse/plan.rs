@@ -1,4 +1,4 @@
-//! What a search reads, and whether it decodes records.
+//! What a search reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,6 @@ use klar_model::{
     BrowseFrom, ClusterSnapshot, Failure, Isolation, RecordSelection, SearchRequest, TopicFormats,
 };
 
-use super::matcher::SearchMode;
 use super::topic_queue::TopicQueue;
 use crate::clients::range_reader::RangeReader;
 use crate::clients::span_length;
@@ -19,7 +18,6 @@ const BOUNDED_FETCH_WAIT_MS: i32 = 5;
 
 pub struct SearchPlan {
     pub request: Box<SearchRequest>,
-    pub(super) mode: SearchMode,
     pub(super) formats: Arc<BTreeMap<String, TopicFormats>>,
     /// `None` searches only the query's topic.
     pub(super) all_topics: Option<Box<TopicQueue>>,
@@ -28,33 +26,18 @@ pub struct SearchPlan {
 }
 
 impl SearchPlan {
-    fn in_raw_bytes(mut request: Box<SearchRequest>) -> SearchPlan {
-        // Only searches that decode are resumed, and their filter has another meaning.
-        request.resume = false;
-        SearchPlan {
-            request,
-            mode: SearchMode::RawBytes,
-            formats: Arc::default(),
-            all_topics: None,
-            held_back: 0,
-        }
-    }
-
     /// A query without a topic searches all topics. A snapshot is built only for that, and for a search by key.
     pub fn for_request(
         request: Box<SearchRequest>,
         formats: &Arc<BTreeMap<String, TopicFormats>>,
         build_snapshot: impl FnOnce() -> Arc<ClusterSnapshot>,
     ) -> SearchPlan {
-        if request.in_raw_bytes {
-            return SearchPlan::in_raw_bytes(request);
-        }
         if request.query.topic.is_empty() {
             let all_topics = TopicQueue::of_all_topics(&build_snapshot());
-            return SearchPlan::decoded(request, formats, Some(all_topics));
+            return SearchPlan::new(request, formats, Some(all_topics));
         }
 
-        let mut plan = SearchPlan::decoded(request, formats, None);
+        let mut plan = SearchPlan::new(request, formats, None);
         let query = &plan.request.query;
         if plan.is_by_key()
             && let Some(topic) = build_snapshot().topic(&query.topic)
@@ -70,7 +53,7 @@ impl SearchPlan {
         plan
     }
 
-    pub(super) fn decoded(
+    pub(super) fn new(
         request: Box<SearchRequest>,
         formats: &Arc<BTreeMap<String, TopicFormats>>,
         all_topics: Option<TopicQueue>,
@@ -81,7 +64,6 @@ impl SearchPlan {
         };
         SearchPlan {
             request,
-            mode: SearchMode::Decoded,
             formats: Arc::clone(formats),
             all_topics: all_topics.map(Box::new),
             held_back: 0,

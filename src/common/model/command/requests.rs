@@ -147,9 +147,6 @@ pub struct SearchRequest {
     /// An equal search continues instead, if it is the current one, or was kept when a search of another topic replaced it.
     #[serde(default)]
     pub resume: bool,
-    /// The records are not decoded, the filter is plain text, only the query's topic is searched, and nothing is resumed.
-    #[serde(default)]
-    pub in_raw_bytes: bool,
     /// Each partition ends before its first record from this time on, as in an export. A live tail ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<i64>,
