@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `availability` | Can a partition be written and read right now? |
 //! | `deliveries` | In which words are a group's lag, and what became of its records, described? |
-//! | `failover` | Which steps did a failover take, and how long did each take? |
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
 //! | `stranded` | Which clients still use a broker that is cut off, paused or replaced? |
 //! | `flow` | Which applications are there, and which topics do they write and read? |
@@ -42,7 +41,6 @@ mod dead_letter_topic;
 #[doc(hidden)]
 pub mod deliveries;
 mod event_filter;
-pub mod failover;
 pub mod faults;
 #[doc(hidden)]
 pub mod flow;

@@ -1,6 +1,6 @@
 //! The steps that a failover can have, and the events that report them.
 //!
-//! A fault's progress, its timeline and [`Failover`](crate::failover::Failover) each select and label these steps.
+//! A fault's progress and its timeline each select and label these steps.
 
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{ClusterEvent, EventKind};

@@ -35,8 +35,6 @@ pub use fault::{FaultKind, TrackedFault};
 pub use impact::{ClusterImpact, FaultSeverity};
 pub use losses::LostRange;
 pub use milestone::FailoverMilestone;
-pub(crate) use milestone::FailureDetection;
-pub(crate) use phrases::SESSION_TIMEOUT_KEY;
 pub use phrases::{
     SETTINGS, format_elapsed, list, partitions_text, timeout_and_default, whole_seconds,
 };

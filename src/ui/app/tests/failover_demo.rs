@@ -13,7 +13,6 @@ use klar_app::App;
 use klar_app::context::state::{PlaybackPosition, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, ProducerId, Time};
 use klar_base::wall_clock::WallTime;
-use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::*;
 use klar_query::scenes::SCENES;
 use klar_source::{SnapshotSource, SourceCapabilities};
@@ -68,8 +67,18 @@ struct RecordedFailover {
     during: Vec<Arc<ClusterSnapshot>>,
 }
 
-fn has_reached(snapshot: &ClusterSnapshot, stage: FailoverStage) -> bool {
-    Failover::newest(snapshot).is_some_and(|one| one.step(stage).is_some_and(|s| s.time.is_some()))
+/// Whether a successor of this broker has acknowledged a write.
+fn has_resumed_writes(snapshot: &ClusterSnapshot, broker: BrokerId) -> bool {
+    let mut events = snapshot.events.iter();
+    events.any(|event| matches!(event.kind, EventKind::FirstProduceAcked { after, .. } if after == Some(broker)))
+}
+
+/// Whether a partition of the killed broker has a new leader.
+fn has_new_leader(snapshot: &ClusterSnapshot) -> bool {
+    let events = snapshot.events.iter();
+    let mut since_kill =
+        events.skip_while(|event| !matches!(event.kind, EventKind::BrokerKilled { .. }));
+    since_kill.any(|event| matches!(event.kind, EventKind::LeaderElected { to: Some(_), .. }))
 }
 
 impl RecordedFailover {
@@ -90,7 +99,7 @@ impl RecordedFailover {
         leaders.sort_by_key(|id| (snapshot.controller == Some(*id)) != kills_controller);
         let (broker, before) = (leaders[0], std::mem::take(&mut live.seen));
         live.send(Command::KillBroker { broker });
-        live.wait_until("writes", |now| has_reached(now, FailoverStage::Acked));
+        live.wait_until("writes", |now| has_resumed_writes(now, broker));
         let resumed = live.source.latest().time;
         live.wait_until("the producers to catch up", |now| {
             now.time.since_us(resumed) > 200_000
@@ -216,8 +225,7 @@ fn screenshots_of_a_failover_in_slow_motion() {
     for brokers in [3, 5] {
         let failover = RecordedFailover::record(brokers, false, 50);
         let during = &failover.during;
-        let first = |stage| during.iter().position(|one| has_reached(one, stage));
-        let elected = first(FailoverStage::Elected).unwrap();
+        let elected = during.iter().position(|now| has_new_leader(now)).unwrap();
         let moments = [
             ("2-killed", 0),
             ("3-counting-down", elected * 2 / 3),

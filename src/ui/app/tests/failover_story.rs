@@ -14,8 +14,8 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
-use klar_diagnosis::failover::{self, Failover};
 use klar_model::*;
+use klar_query::story::FailoverTimes;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::harness::{
@@ -212,38 +212,8 @@ pub fn orders_gen() -> ProducerPlan {
     }
 }
 
-/// Checks that all five steps were recorded in order, each with the setting that governs it.
-fn assert_steps_in_order(failover: &Failover) {
-    let steps = failover.steps.iter().map(|step| step.stage);
-    let steps: Vec<failover::FailoverStage> = steps
-        .filter(|stage| *stage != failover::FailoverStage::ControllerElected)
-        .collect();
-    let expected = [
-        failover::FailoverStage::Began,
-        failover::FailoverStage::Detected,
-        failover::FailoverStage::Fenced,
-        failover::FailoverStage::Elected,
-        failover::FailoverStage::Acked,
-    ];
-    assert_eq!(steps, expected, "{failover:#?}");
-    assert!(
-        failover.steps.iter().all(|step| step.time.is_some()),
-        "{failover:#?}"
-    );
-    let fenced = failover.step(failover::FailoverStage::Fenced).unwrap();
-    let governs = fenced
-        .governs
-        .as_ref()
-        .map(failover::GoverningSetting::describe);
-    assert_eq!(
-        governs.as_deref(),
-        Some("a third of broker.session.timeout.ms = 3000")
-    );
-}
-
-fn is_over(failover: &Failover) -> bool {
-    let acked = failover.step(failover::FailoverStage::Acked);
-    acked.is_some_and(|step| step.time.is_some())
+fn failover_times(snapshot: &ClusterSnapshot, broker: BrokerId) -> Option<FailoverTimes> {
+    FailoverTimes::of(snapshot, TOPIC, PartitionIndex(0), broker)
 }
 
 fn shows_recovery(window: &mut Window) -> bool {
@@ -279,10 +249,12 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_for_text(&format!("Broker {first} in the cluster: killed"));
     stage.wait_for_text(&format!("Broker {second} leads orders-0"));
     stage.save_screenshots("2-killed", &orders);
-    stage.wait_until("the failover to be over", |p| {
-        Failover::of_broker(p, first).is_some_and(|one| is_over(&one))
+    stage.wait_until("the election in the story", |now| {
+        failover_times(now, first).is_some_and(|times| times.elected.is_some())
     });
-    assert_steps_in_order(&Failover::of_broker(&stage.source.latest(), first).unwrap());
+    let times = failover_times(&stage.source.latest(), first).unwrap();
+    assert!(Some(times.began) < times.decided, "{times:?}");
+    assert!(times.decided <= times.elected, "{times:?}");
     stage.wait_for_text(&format!(
         "Broker {first} was killed. Broker {second} took over after "
     ));
@@ -320,6 +292,9 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_until("all in sync again", |snapshot| in_sync(snapshot) == 3);
     let running = |p: &ClusterSnapshot| p.brokers.iter().all(|b| b.state == BrokerState::Running);
     stage.wait_until("all brokers up", running);
+    stage.wait_until("the return in the story", |now| {
+        failover_times(now, first).is_none()
+    });
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes again", |p| p.producers[0].acked > acked);
     let restart = stage.window.query_by_label_contains("Restart broker");

@@ -18,6 +18,7 @@ use super::{
     AwaitedParty, BrokerCondition, StepKind, StepTime, Story, StoryMoment, StoryStep, StorySubject,
     StoryTimeout,
 };
+use crate::replicas::ReplicaDisplayRole;
 
 /// Brokers that fail within this time of each other are in one story, which begins with the first of them.
 const MAX_JOINT_FAILURE_MS: i64 = 1_000;
@@ -72,6 +73,65 @@ pub fn newest_failover(
         partition: facts.partition,
         event_number: facts.event_number,
     })
+}
+
+/// How far a partition's failover has got, while its broker is still down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FailoverTimes {
+    pub began: Time,
+    /// When the controller gave the broker up.
+    pub decided: Option<Time>,
+    /// When the partition had a new leader.
+    pub elected: Option<Time>,
+}
+
+impl FailoverTimes {
+    /// Reads the story of this broker's newest failure.
+    pub fn of(
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        partition: PartitionIndex,
+        broker: BrokerId,
+    ) -> Option<FailoverTimes> {
+        let facts = failovers(snapshot, Some(topic))
+            .filter(|facts| facts.partition == partition && facts.broker == broker)
+            .max_by_key(|facts| facts.event_number)?;
+        let story = of_partition(snapshot, topic, partition, facts.event_number, None)?;
+
+        // A snapshot can show a failure before its story, and the newest story is then of the previous one.
+        let condition = story.steps.last()?.moment.brokers.get(&broker)?;
+        if !matches!(condition, BrokerCondition::Down | BrokerCondition::Paused) {
+            return None;
+        }
+
+        let mut fenced = None;
+        let mut first_election = None;
+        let mut elected = None;
+        for step in &story.steps {
+            let StepTime::Measured(time) = step.time else {
+                continue;
+            };
+
+            let awaited = step.timeout.as_ref().map(|timeout| &timeout.awaited);
+            if awaited == Some(&AwaitedParty::Broker(broker)) {
+                fenced.get_or_insert(time);
+            }
+            if step.kind == StepKind::LeaderElected {
+                first_election.get_or_insert(time);
+                let mut replicas = step.moment.partitions.iter().flat_map(|log| &log.replicas);
+                if replicas.any(|replica| replica.role == ReplicaDisplayRole::Leader) {
+                    elected.get_or_insert(time);
+                }
+            }
+        }
+
+        Some(FailoverTimes {
+            began: story.began,
+            // The controller does not wait for a broker that stops cleanly.
+            decided: fenced.or(first_election),
+            elected,
+        })
+    }
 }
 
 /// Whether the broker of `earlier` had only just failed, and had not returned, when `later` began.

@@ -11,7 +11,7 @@ mod record;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_model::{ClusterSnapshot, RecordAddress};
 
-pub use self::failover::newest_failover;
+pub use self::failover::{FailoverTimes, newest_failover};
 pub use self::moment::*;
 pub use self::rebalance::rebalance_at;
 pub use self::record::newest_refusal;

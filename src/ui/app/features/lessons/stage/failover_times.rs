@@ -1,8 +1,8 @@
 //! The bars below the `replicas` layout that show how long each part of a failover took.
 
 use egui::{Rect, Ui, vec2};
-use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_query::format;
+use klar_query::story::FailoverTimes;
 use klar_widgets::panels::{PanelEdge, draw_panel, draw_phrases, take_top};
 use klar_widgets::theme::{self, radius, size, space};
 
@@ -18,14 +18,17 @@ const COLUMN_SHARE: f32 = 0.3;
 
 /// The name, the milliseconds and the label of each part that has begun.
 fn parts(canvas: &StageCanvas<'_>) -> Option<Vec<(&'static str, u64, String)>> {
-    let failover = Failover::of_broker(canvas.snapshot, canvas.dead_leader()?)?;
-    let time = |stage| failover.step(stage).and_then(|step| step.time);
-    let (began, fenced) = (time(FailoverStage::Began)?, time(FailoverStage::Fenced));
-    let ms = fenced.unwrap_or(canvas.now).max(began).since_us(began) / 1_000;
+    let partition = canvas.topic.partitions.first()?.index;
+    let broker = canvas.dead_leader()?;
+    let times = FailoverTimes::of(canvas.snapshot, &canvas.topic.name, partition, broker)?;
+
+    let waited_until = times.decided.unwrap_or(canvas.now).max(times.began);
+    let ms = waited_until.since_us(times.began) / 1_000;
     let label = format!("{} (Apache Kafka: about 9 s)", format::duration_ms(ms));
     let mut parts = vec![("Deciding that it is dead", ms, label)];
-    if let Some((fenced, elected)) = fenced.zip(time(FailoverStage::Elected)) {
-        let ms = elected.max(fenced).since_us(fenced) / 1_000;
+
+    if let Some((decided, elected)) = times.decided.zip(times.elected) {
+        let ms = elected.max(decided).since_us(decided) / 1_000;
         let label = match ms {
             0 => "under 1 ms".to_owned(),
             _ => format::duration_ms(ms),
