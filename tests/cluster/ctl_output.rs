@@ -14,7 +14,7 @@ const EVERY_COMMAND: &str = "health; snapshot; topics create t; topics list; top
     !topics undo-delete t; events; doctor; summary; flow; traffic; findings;
     status; wait leaders t; !wait records t 99 --timeout 1ms; !wait lag g --timeout 1ms;
     wait ready; !wait assignment g --timeout 1ms; !wait hit 99 --timeout 1ms;
-    inject --delay 1s --client nobody; injections; injections --delete-all;
+    inject --delay 1s --client nobody; injections; injections --remove-all;
     groups list; groups reset g --topic t --to-latest --dry-run; !groups describe g; !groups delete g;
     !groups remove-member g m; groups auto-remove; groups delete-empty --dry-run;
     groups wait-for-paused; !groups stop-waiting;

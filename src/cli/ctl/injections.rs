@@ -81,15 +81,10 @@ pub struct InjectionsArguments {
     #[arg(long)]
     json: bool,
     /// Remove the rule with this id
-    #[arg(
-        long,
-        value_name = "ID",
-        alias = "delete",
-        conflicts_with = "remove_all"
-    )]
+    #[arg(long, value_name = "ID", conflicts_with = "remove_all")]
     remove: Option<u64>,
     /// Remove all rules
-    #[arg(long, alias = "delete-all")]
+    #[arg(long)]
     remove_all: bool,
 }
 
