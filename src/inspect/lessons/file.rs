@@ -22,7 +22,7 @@ pub struct Lesson {
     /// The number by which `--lesson` finds a built-in lesson. It never changes, unlike the order of the course.
     #[serde(default)]
     pub number: Option<u32>,
-    /// The title in earlier releases, which `--lesson` and saved progress still use.
+    /// The title in earlier releases, under which they saved the learner's progress.
     #[serde(default)]
     pub earlier_title: Option<String>,
     /// The durability that the cluster must have, if the result depends on it.
