@@ -4,7 +4,7 @@
 //! writes afterwards. The system releases the lock however the process ends, and the next reader removes the entry.
 //! There are two files because Windows lets no other process read a locked one.
 //!
-//! The list is in `/tmp`, where test runners and older releases find it too. macOS deletes files there after three days,
+//! The list is in `/tmp`, where test runners with another home find it too. macOS deletes files there after three days,
 //! so a cluster that the program runs on lasting data has a second entry in the user's own directory.
 
 use std::fs::{self, File, TryLockError};
@@ -49,7 +49,7 @@ pub struct RunningCluster {
 struct ListedCluster {
     #[serde(flatten)]
     cluster: RunningCluster,
-    /// Its [`parent_dir`], which 0.1.4 does not write.
+    /// Its [`parent_dir`], which only the second entry needs.
     #[serde(default)]
     parent: PathBuf,
 }

@@ -25,7 +25,7 @@ pub(super) fn resolve(file: &mut StartFile, dir: &Path) {
             continue;
         }
 
-        // Earlier releases looked only in the working directory.
+        // The manual promises this fallback to the working directory.
         if !beside.exists() && relative.exists() {
             file.notes.push(format!(
                 "{name}: {} does not exist, so klar uses {written} in its working directory.",

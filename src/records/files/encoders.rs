@@ -493,8 +493,7 @@ fn restore_error(part: RecordPart, why: &str) -> RecordFormatError {
     RecordFormatError::new("", format!("cannot restore the {name}: {why}"), remedy)
 }
 
-/// Makes a command that sends records encode them, if there is a subject to encode with. Without one, the command
-/// stays one that an earlier klar knows.
+/// Makes a command that sends records encode them, if there is a subject to encode with.
 pub fn with_encoding(subjects: RecordSubjects, records: Command) -> Command {
     if subjects == RecordSubjects::default() {
         return records;

@@ -133,10 +133,6 @@ pub struct RecentConsumer {
     pub records: Vec<RecentFetch>,
 }
 
-/// The earlier name of [`RecentConsumer`].
-#[doc(hidden)]
-pub type RecentReader = RecentConsumer;
-
 /// A record that a broker has sent. The application need not have processed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentFetch {

@@ -46,9 +46,6 @@ pub use wording::steps::KILL_STEP_LABELS;
 pub use wording::timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 pub use wording::topic_failover::TopicFailover;
 
-/// The earlier name of [`count`](klar_model::amounts::count).
-pub use klar_model::amounts::count as grouped;
-
 /// The most faults that are kept. A new one replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;
 
