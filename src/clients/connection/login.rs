@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use klar_auth::{JaasConfig, kafka_class_name, path_of_file_url};
+use klar_encoding::UnmarkedEncoding;
 
 use super::settings::{ClientSettings, quote_safely, read_file};
-use super::{ClientConfigError, PasswordKind, SecretString, properties};
+use super::{ClientConfigError, PasswordKind, SecretString};
 
 /// The SASL mechanisms that klar speaks.
 pub const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
@@ -146,7 +147,9 @@ fn token_credentials(
 pub fn read_token(file: &Path) -> Result<SecretString, String> {
     let name = quote_safely(&file.to_string_lossy());
     let bytes = read_file(file).map_err(|error| format!("cannot read {name}: {error}"))?;
-    let token = SecretString::new(properties::decode(&bytes).trim());
+    let text = klar_encoding::decode(&bytes, UnmarkedEncoding::Utf8OrLatin1)
+        .map_err(|error| format!("cannot read {name}: {error}"))?;
+    let token = SecretString::new(text.trim());
     let body = token.expose().trim_end_matches('=');
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._~+/".contains(c);
     if (1..=MAX_TOKEN_BYTES).contains(&body.len()) && body.chars().all(is_allowed) {

@@ -4,6 +4,8 @@
 //! `=`. A key that only librdkafka has is always read as kcat reads it. So are all others in a file that has such a key
 //! and none that only Java has.
 
+use klar_encoding::UnmarkedEncoding;
+
 use super::SecretString;
 
 const LIBRDKAFKA_KEYS: &[&str] = &[
@@ -37,7 +39,13 @@ pub struct ConfigProperty {
 
 /// Parses a file's properties in order. An error is a line number and a message.
 pub fn parse(bytes: &[u8]) -> Result<Vec<ConfigProperty>, (usize, &'static str)> {
-    let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
+    let text = klar_encoding::decode(bytes, UnmarkedEncoding::Utf8OrLatin1).map_err(|error| {
+        (
+            error.line,
+            "this is not text in the encoding that the file's byte order mark names",
+        )
+    })?;
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let starts = |line: &str, keys: &[&str]| keys.iter().any(|key| line.starts_with(key));
     let has = |keys| text.lines().any(|line| starts(line.trim_start(), keys));
     let is_kcat = has(LIBRDKAFKA_KEYS) && !has(JAVA_KEYS);
@@ -98,18 +106,6 @@ pub fn parse_property_value(text: &str) -> Result<String, &'static str> {
         });
     }
     unescape(&whole).ok_or(BAD_ESCAPE)
-}
-
-/// Decodes text according to its byte order mark. Without one, text that is not UTF-8 is ISO 8859-1, Java's encoding
-/// for properties.
-pub fn decode(bytes: &[u8]) -> String {
-    if let Some((encoding, _)) = encoding_rs::Encoding::for_bom(bytes) {
-        return encoding.decode(bytes).0.into_owned();
-    }
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.to_owned(),
-        Err(_) => bytes.iter().copied().map(char::from).collect(),
-    }
 }
 
 fn has_continuation(line: &str) -> bool {

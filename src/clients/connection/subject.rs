@@ -56,12 +56,10 @@ fn format_attribute(id: &str, mut value: DerReader) -> Result<String, MalformedD
         (UTF8_STRING | PRINTABLE_STRING | IA5_STRING | GENERAL_STRING, bytes) => {
             String::from_utf8(bytes.to_vec()).ok()
         }
-        (T61_STRING, bytes) => Some(bytes.iter().copied().map(char::from).collect()),
-        (BMP_STRING, bytes) if bytes.len().is_multiple_of(2) => {
-            let pairs = bytes.as_chunks::<2>().0.iter();
-            let units = pairs.map(|pair| u16::from_be_bytes(*pair));
-            char::decode_utf16(units).map(Result::ok).collect()
-        }
+        (T61_STRING, bytes) => Some(encoding_rs::mem::decode_latin1(bytes).into_owned()),
+        (BMP_STRING, bytes) => encoding_rs::UTF_16BE
+            .decode_without_bom_handling_and_without_replacement(bytes)
+            .map(String::from),
         _ => None,
     };
     Ok(match text {

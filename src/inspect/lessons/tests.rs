@@ -289,9 +289,10 @@ fn a_file_may_come_from_windows() {
     let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
     assert_eq!(read(windows.as_bytes()), read(EXAMPLE.as_bytes()));
     let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(read(&utf16), read(EXAMPLE.as_bytes()));
     assert_eq!(
-        read(&utf16).unwrap_err(),
-        "tea.toml is not UTF-8 text; save it as UTF-8"
+        read(b"# caf\xe9").unwrap_err(),
+        "tea.toml: the text is not UTF-8 at line 1; save it as UTF-8"
     );
 }
 

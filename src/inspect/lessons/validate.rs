@@ -8,6 +8,7 @@ mod step_shape;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use klar_encoding::UnmarkedEncoding;
 use klar_model::{Command, CommandProperty, InjectionRule, ShareCommand};
 
 use super::changes::ClusterChanges;
@@ -138,10 +139,9 @@ impl Lesson {
                 "{name} is larger than the {limit} KiB that a lesson may have"
             ));
         }
-        let Ok(text) = std::str::from_utf8(bytes) else {
-            return Err(format!("{name} is not UTF-8 text; save it as UTF-8"));
-        };
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let text = klar_encoding::decode(bytes, UnmarkedEncoding::Utf8)
+            .map_err(|error| format!("{name}: {error}; save it as UTF-8"))?
+            .replace("\r\n", "\n");
         let mut lesson = Lesson::parse(&text).map_err(|error| format!("{name}, {error}"))?;
         for start in lesson.start_files() {
             let line = line_at(&text, text.find(start).unwrap_or(0));

@@ -8,6 +8,7 @@ use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
+use klar_encoding::UnmarkedEncoding;
 use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AuthorizerSettings, CLUSTER_RESOURCE_NAME, ClientQuota, QuotaEntity, UserPassword,
@@ -142,13 +143,15 @@ pub fn acl_resource_key(resource_type: AclResourceType) -> &'static str {
 /// # Errors
 /// It cannot be read, or is not one line of text.
 pub fn read_password(user: &str, from: impl Read) -> Result<UserPassword, String> {
-    let mut text = String::new();
-    let read = from.take(MAX_PASSWORD_BYTES + 1).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let read = from.take(MAX_PASSWORD_BYTES + 1).read_to_end(&mut bytes);
     if read.map_err(|error| error.to_string())? as u64 > MAX_PASSWORD_BYTES {
         return Err(format!("a password has at most {MAX_PASSWORD_BYTES} bytes"));
     }
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    let mut lines = lines.filter(|line| !line.trim().is_empty());
+
+    let text =
+        klar_encoding::decode(&bytes, UnmarkedEncoding::Utf8).map_err(|error| error.to_string())?;
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (None, _) => Err("the password is empty".into()),
         (Some(password), None) => {

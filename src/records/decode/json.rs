@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use encoding_rs::{Encoding, UTF_8};
+use klar_encoding::UnmarkedEncoding;
 
 use crate::json_skip::{unescaped_end, value_end};
 use crate::number::number_len;
@@ -23,17 +25,17 @@ pub fn read_json(payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> Fiel
 /// Like [`read_json`], but accepts what producers write although JSON forbids it: a byte-order mark (.NET), and `NaN`
 /// and `Infinity` (Python).
 pub fn read_stored_json(payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> FieldResult {
-    let (rest, unit): (_, fn([u8; 2]) -> u16) = match &payload[start..] {
-        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, ..] => return read_text(payload, start + 3, true, sink),
-        _ => return read_text(payload, start, true, sink),
-    };
+    // UTF-8 is read in place, so that positions are those of the payload.
+    match Encoding::for_bom(&payload[start..]) {
+        None => return read_text(payload, start, true, sink),
+        Some((marked, len)) if marked == UTF_8 => {
+            return read_text(payload, start + len, true, sink);
+        }
+        Some(_) => {}
+    }
 
-    let (pairs, odd) = rest.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
-    let text = text.ok_or_else(|| FieldError::new("invalid JSON: not UTF-16"))?;
+    let text = klar_encoding::decode(&payload[start..], UnmarkedEncoding::Utf8)
+        .map_err(|_| FieldError::new("invalid JSON: not UTF-16"))?;
     read_text(text.as_bytes(), 0, true, sink)
 }
 

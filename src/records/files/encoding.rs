@@ -1,7 +1,11 @@
 //! Detects a file's text encoding and decodes it in chunks.
+//!
+//! `chardetng` guesses and `encoding_rs` decodes. The checks for binary files and garbled letters are written by hand:
+//! `chardetng` has an answer for any bytes, and knows neither the code pages of western DOS nor those of old Macs.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Decoder, DecoderResult, Encoding, REPLACEMENT, UTF_8, UTF_16BE, UTF_16LE};
+use klar_encoding::detect_unmarked_utf16;
 
 use super::RecordFormatError;
 
@@ -106,33 +110,6 @@ fn detect_binary_format(beginning: &[u8]) -> Option<(&'static str, &'static str)
         .into_iter()
         .find(|(magic, _, _)| beginning.starts_with(magic));
     found.map(|(_, what, remedy)| (what, remedy))
-}
-
-/// UTF-16 without a byte-order mark: one byte of each pair is mostly zero, the other never.
-fn detect_unmarked_utf16(beginning: &[u8]) -> Option<&'static Encoding> {
-    let looked_at = &beginning[..beginning.len().min(8192)];
-    let zeros = |from: usize| {
-        let bytes = looked_at.iter().skip(from).step_by(2);
-        bytes.filter(|byte| **byte == 0).count()
-    };
-    let (first, second, pairs) = (zeros(0), zeros(1), looked_at.len() / 2);
-    // Latin text is full of zeros. In other scripts only separators and line ends have them, but such bytes are not
-    // valid UTF-8.
-    let is_enough = |zeros: usize| match std::str::from_utf8(looked_at) {
-        Ok(_) => zeros * 5 >= pairs,
-        Err(_) => zeros * 100 >= pairs,
-    };
-    // A line feed in the high byte of a pair belongs to 8-bit text with a stray zero, unless the bytes are not UTF-8.
-    let is_narrow = |high: usize| {
-        let mut bytes = looked_at.iter().skip(high).step_by(2);
-        std::str::from_utf8(looked_at).is_ok() && bytes.any(|byte| *byte == b'\n')
-    };
-    match (first, second) {
-        (0, 0) => None,
-        (0, _) if is_enough(second) && !is_narrow(1) => Some(UTF_16LE),
-        (_, 0) if is_enough(first) && !is_narrow(0) => Some(UTF_16BE),
-        _ => None,
-    }
 }
 
 /// Guesses a legacy encoding from the statistics of the text.

@@ -8,11 +8,11 @@ mod jks;
 mod pem;
 mod pkcs12;
 
+use klar_encoding::UnmarkedEncoding;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::certificate::ParsedX509;
 use super::der::{DerReader, MalformedDer, SEQUENCE};
-use super::properties;
 
 #[derive(Default)]
 pub struct KeyStoreContents {
@@ -59,7 +59,11 @@ impl KeyStoreContents {
             _ if ParsedX509::parse(bytes).is_ok() => store.add_certificate(bytes)?,
             _ if pkcs12::is_pkcs12(bytes) => pkcs12::read(bytes, passwords, &mut store)?,
             _ if PrivateKeyDer::try_from(bytes).is_ok() => store.add_key(bytes.to_vec())?,
-            _ => pem::read(&properties::decode(bytes), passwords, &mut store)?,
+            _ => {
+                let text = klar_encoding::decode(bytes, UnmarkedEncoding::Utf8OrLatin1)
+                    .map_err(|_| KeyStoreError::Malformed)?;
+                pem::read(&text, passwords, &mut store)?;
+            }
         }
         Ok(store)
     }

@@ -1,6 +1,9 @@
 //! Text that is not UTF-8.
+//!
+//! `encoding_rs` decodes it, but cannot write UTF-16. The guess is written by hand, because a payload is short and more often
+//! binary than text, which `chardetng` never answers. docs/reference/decoding.md has the rule.
 
-use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::primitive::as_plain_text;
 use crate::sink::{FieldError, FieldResult};
@@ -37,9 +40,10 @@ impl TextEncoding {
                 .filter(|byte| **byte == 0)
                 .count()
         };
-        let (is_big_endian, has_mark) = match payload {
-            [] | [0xfe, 0xff, ..] => (true, true),
-            [0xff, 0xfe, ..] => (false, true),
+        let (is_big_endian, has_mark) = match Encoding::for_bom(payload) {
+            None if payload.is_empty() => (true, true),
+            Some((marked, _)) if marked == UTF_16BE => (true, true),
+            Some((marked, _)) if marked == UTF_16LE => (false, true),
             _ => (zeros(0) > zeros(1), false),
         };
         TextEncoding::Utf16 {

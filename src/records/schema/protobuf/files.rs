@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Component, Path};
 
+use klar_encoding::UnmarkedEncoding;
 use klar_model::{
     MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaBundle, SchemaReference,
     SchemaSource, SchemaType,
@@ -104,16 +105,6 @@ fn to_source(bytes: &[u8]) -> Result<SchemaSource, SchemaError> {
 
 /// The text of a schema file in UTF-8 or UTF-16, without a byte order mark and with Unix line ends.
 pub fn decode_text(bytes: &[u8]) -> Option<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    // A source starts with a byte order mark or an ASCII character.
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes)?,
-        _ => String::from_utf8(bytes.to_vec()).ok()?,
-    };
-    Some(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    let text = klar_encoding::decode(bytes, UnmarkedEncoding::Utf8OrUtf16).ok()?;
+    Some(text.replace("\r\n", "\n"))
 }

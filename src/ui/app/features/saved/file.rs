@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use klar_encoding::UnmarkedEncoding;
 use klar_model::PathStep;
 use klar_os::{AtomicFile, read_regular};
 use klar_widgets::json_format;
@@ -109,13 +110,9 @@ pub fn read(path: &Path) -> Result<Vec<SavedItem>, String> {
 }
 
 fn decode(bytes: &[u8]) -> Result<String, String> {
-    klar_schema::decode_text(bytes).ok_or_else(|| {
-        let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        format!(
-            "the text is not UTF-8 at line {}",
-            valid.split('\n').count()
-        )
-    })
+    let text = klar_encoding::decode(bytes, UnmarkedEncoding::Utf8OrUtf16)
+        .map_err(|error| error.to_string())?;
+    Ok(text.replace("\r\n", "\n"))
 }
 
 fn parse(text: &str) -> Result<Vec<SavedItem>, String> {
