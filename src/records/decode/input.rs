@@ -202,23 +202,13 @@ pub fn alternatives(names: impl Iterator<Item = impl AsRef<str>>) -> String {
 pub fn closest<'k>(name: &str, known: impl Iterator<Item = &'k str>) -> Option<&'k str> {
     const MAX_NAME_BYTES: usize = 64;
     let comparable = known.filter(|other| name.len().max(other.len()) <= MAX_NAME_BYTES);
-    let distances = comparable.map(|other| (edit_distance(name, other), other));
+    let lower = name.to_ascii_lowercase();
+    let distance_to = |other: &str| strsim::levenshtein(&lower, &other.to_ascii_lowercase());
+    let distances = comparable.map(|other| (distance_to(other), other));
     let (distance, other) = distances.min_by_key(|(distance, _)| *distance)?;
-    (distance <= name.len().div_ceil(3).min(3) && distance < name.len()).then_some(other)
-}
 
-/// The Levenshtein distance, ignoring case.
-fn edit_distance(left: &str, right: &str) -> usize {
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (done, from) in left.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], done + 1);
-        for (at, to) in right.bytes().enumerate() {
-            let replaced = diagonal + usize::from(!from.eq_ignore_ascii_case(&to));
-            diagonal = row[at + 1];
-            row[at + 1] = replaced.min(row[at] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
+    let len = name.chars().count();
+    (distance <= len.div_ceil(3).min(3) && distance < len).then_some(other)
 }
 
 /// Parses the 36 characters of a UUID.
