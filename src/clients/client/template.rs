@@ -279,7 +279,14 @@ impl TemplatePart {
         let _ = match self {
             TemplatePart::Text(text) => out.write_str(text),
             TemplatePart::Counter => write!(out, "{n}"),
-            TemplatePart::Uuid => write_uuid(random.random(), out),
+            TemplatePart::Uuid => {
+                let bytes = random.random::<u128>().to_be_bytes();
+                write!(
+                    out,
+                    "{}",
+                    uuid::Builder::from_random_bytes(bytes).into_uuid()
+                )
+            }
             TemplatePart::Int {
                 low,
                 high,
@@ -409,20 +416,6 @@ fn email(first: &str, last: &str) -> String {
 
 fn one_of(words: &'static [&'static str], random: &mut impl RngExt) -> &'static str {
     words[random.random_range(0..words.len())]
-}
-
-/// A random UUID (version 4).
-fn write_uuid(bits: u128, out: &mut String) -> std::fmt::Result {
-    let bits = bits & !(0xf000 << 64) & !(0xc << 60) | (0x4000 << 64) | (0x8 << 60);
-    let hex = format!("{bits:032x}");
-    let (a, b, c, d, e) = (
-        &hex[..8],
-        &hex[8..12],
-        &hex[12..16],
-        &hex[16..20],
-        &hex[20..],
-    );
-    write!(out, "{a}-{b}-{c}-{d}-{e}")
 }
 
 #[cfg(test)]

@@ -97,8 +97,7 @@ pub fn is_console_tool(client_id: &str) -> bool {
 fn without_suffix(name: &str) -> Option<&str> {
     let uuid_at = name.len().checked_sub(UUID_BYTES);
     if let Some((rest, end)) = uuid_at.and_then(|at| name.split_at_checked(at))
-        && end.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && end.chars().all(|c| c.is_ascii_hexdigit() || c == '-')
+        && uuid::Uuid::try_parse(end).is_ok()
     {
         return Some(rest.trim_end_matches('-'));
     }

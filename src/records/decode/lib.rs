@@ -61,6 +61,7 @@ pub use filter::{
     filter_tokens, filter_zone_note, literal_filter,
 };
 pub use header::HeaderValue;
+pub use input::parse_uuid;
 pub use klar_schema::json_tokens;
 pub use marker::{
     SchemaMarker, has_compressed_schema_id, leading_schema_id, schema_id_header, schema_marker,

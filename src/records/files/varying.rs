@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use klar_base::ids::Time;
 use klar_client::RecordTemplate;
-use klar_decode::{FieldDomain, json_tokens};
+use klar_decode::{FieldDomain, json_tokens, parse_uuid};
 use klar_model::PathStep;
 use serde::de::IgnoredAny;
 
@@ -282,7 +282,7 @@ impl ScalarField<'_> {
     fn text_candidates(&self, is_own_id: bool) -> Vec<String> {
         let text = self.text;
         let by_content = match text {
-            _ if is_uuid(text) => Some("{uuid}".to_owned()),
+            _ if parse_uuid(text).is_some() => Some("{uuid}".to_owned()),
             _ if begins_like(text, "0000-00-00T00:00:00") => {
                 let has_zone = text[19..].contains(['Z', '+', '-']);
                 Some(
@@ -391,7 +391,7 @@ impl ScalarField<'_> {
         if !self.is_string {
             let lowest = self.domain.min.map_or(1, |min| min.ceil() as i64);
             counters.extend([cycle(1, count), cycle(lowest, count)]);
-        } else if is_uuid(text) {
+        } else if parse_uuid(text).is_some() {
             counters.push(format!("{}{}", &text[..24], cycle(100_000_000_001, count)));
         } else if let Some((before, lowest, after)) = split_at_number(text) {
             counters
@@ -407,18 +407,13 @@ fn cycle(first: i64, count: i64) -> String {
     format!("{{int {first} {} cycle}}", first.saturating_add(count - 1))
 }
 
-/// Whether the text begins like `shape`, in which 0 stands for a digit and `x` for a hex digit.
+/// Whether the text begins like `shape`, in which 0 stands for a digit.
 fn begins_like(text: &str, shape: &str) -> bool {
     let fits = |(byte, expected): (u8, u8)| match expected {
         b'0' => byte.is_ascii_digit(),
-        b'x' => byte.is_ascii_hexdigit(),
         _ => byte == expected,
     };
     text.len() >= shape.len() && text.bytes().zip(shape.bytes()).all(fits)
-}
-
-fn is_uuid(text: &str) -> bool {
-    text.len() == 36 && begins_like(text, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx")
 }
 
 /// The text before and after its last number, and between them the lowest number with as many digits.

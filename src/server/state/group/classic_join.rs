@@ -115,10 +115,7 @@ impl<'a> JoinAttempt<'a> {
     pub fn new_member_id(&self) -> String {
         let prefix = self.instance_id().unwrap_or(self.caller.client_id);
         let prefix = &prefix[..prefix.floor_char_boundary(MAX_ID_PREFIX_BYTES)];
-        let fresh = self.caller.unique_id;
-        let (a, b, c) = (fresh >> 96, fresh >> 80 & 0xffff, fresh >> 64 & 0xffff);
-        let (d, e) = (fresh >> 48 & 0xffff, fresh & 0xffff_ffff_ffff);
-        format!("{prefix}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}")
+        format!("{prefix}-{}", uuid::Uuid::from_u128(self.caller.unique_id))
     }
 
     /// Formats the reason for the rebalance that this join causes.
