@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 use klar_base::typed_time::{is_bare_number, lacks_zone};
 use klar_decode::is_placeholder_year;
 use klar_model::{ColumnUse, FieldPath, FileFormat, FileReadSettings, PathStep, RecordPart};
-use klar_schema::{CellType, SchemaColumn};
+use klar_schema::{CellType, SchemaColumn, protobuf_camel_case};
 
 use super::time_columns::{DateParser, find_order, is_recent_serial, is_serial, serial_as_date};
 use super::typed_table::MAX_SAMPLE_RECORDS;
@@ -263,7 +263,7 @@ impl JsonTimeFields {
         let mut fields = BTreeMap::new();
         for field in needed {
             let (name, outer) = field.path.split_last()?;
-            let alias = camel_case(name);
+            let alias = protobuf_camel_case(name, false);
             let has_alias = |other: &SchemaColumn| other.path.split_last() == Some((&alias, outer));
             if !schema.iter().any(has_alias) {
                 fields.insert(path_key(outer, &alias), field.clone());
@@ -369,17 +369,6 @@ type RewrittenJson = Result<Option<String>, RecordFormatError>;
 
 fn path_key(outer: &[String], name: &str) -> String {
     format!("{}.{name}", outer.join("."))
-}
-
-fn camel_case(name: &str) -> String {
-    let mut words = name.split('_');
-    let mut joined = words.next().unwrap_or_default().to_owned();
-    for word in words {
-        let mut characters = word.chars();
-        joined.extend(characters.next().map(|first| first.to_ascii_uppercase()));
-        joined.push_str(characters.as_str());
-    }
-    joined
 }
 
 /// A record's value if it is a valid object. That of an export is already in the encoder's form, and has a checksum.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use heck::ToSnakeCase as _;
 use klar_base::ids::{PartitionIndex, ProducerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupMember, GroupSnapshot, GroupType, PartitionDeliveries,
@@ -141,14 +142,7 @@ pub fn state_label(state: &str) -> String {
     if state.is_empty() {
         return UNKNOWN.to_owned();
     }
-    let mut words = String::new();
-    for c in state.chars() {
-        if c.is_uppercase() && !words.is_empty() {
-            words.push(' ');
-        }
-        words.extend(c.to_lowercase());
-    }
-    words
+    state.to_snake_case().replace('_', " ")
 }
 
 /// The name of the group's protocol.

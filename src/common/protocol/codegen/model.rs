@@ -132,26 +132,3 @@ impl MessageDef {
         self.flexible_from.is_some_and(|from| version >= from)
     }
 }
-
-/// `TopicPartition` → `topic_partition`; Kafka's own spelling `KRaft` counts as one word.
-pub fn to_snake_case(camel: &str) -> String {
-    let mut out = String::new();
-    for c in camel.replace("KRaft", "Kraft").chars() {
-        if c.is_uppercase() && !out.is_empty() {
-            out.push('_');
-        }
-        out.extend(c.to_lowercase());
-    }
-    out
-}
-
-/// `OFFSET_OUT_OF_RANGE` → `OffsetOutOfRange`.
-pub fn to_camel_case(upper: &str) -> String {
-    upper
-        .split('_')
-        .map(|word| {
-            let (first, rest) = word.split_at(1);
-            format!("{first}{}", rest.to_lowercase())
-        })
-        .collect()
-}

@@ -5,9 +5,14 @@
 
 use std::fmt::Write as _;
 
-use crate::model::{
-    BodyRole, FieldDef, FieldDefType, MessageDef, StructDef, VersionRange, to_snake_case,
-};
+use heck::ToSnakeCase as _;
+
+use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, StructDef, VersionRange};
+
+/// `TopicPartition` → `topic_partition`; Kafka's own spelling `KRaft` counts as one word.
+pub fn to_snake_case(camel: &str) -> String {
+    camel.replace("KRaft", "Kraft").to_snake_case()
+}
 
 /// All modules, one per definition, and the macros that list every frame body and record value.
 pub fn messages(definitions: &[MessageDef]) -> String {

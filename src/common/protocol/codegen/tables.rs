@@ -5,7 +5,9 @@
 
 use std::fmt::Write as _;
 
-use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, VersionRange, to_camel_case};
+use heck::ToUpperCamelCase as _;
+
+use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, VersionRange};
 
 /// Generates `ApiKey`, `APIS` and one static `MessageSchema` per request, response and record value.
 pub fn apis(definitions: &[MessageDef]) -> String {
@@ -60,7 +62,7 @@ fn shape_name(definition: &MessageDef, role: BodyRole) -> String {
     let root = &body
         .expect("an api has both, a record value its fields")
         .root;
-    crate::model::to_snake_case(root).to_uppercase()
+    crate::structs::to_snake_case(root).to_uppercase()
 }
 
 fn shapes(out: &mut String, definition: &MessageDef) {
@@ -153,7 +155,7 @@ pub fn errors(text: &str) -> String {
         let _ = writeln!(
             out,
             "    /// {message}\n    {} = {code},",
-            to_camel_case(name)
+            name.to_upper_camel_case()
         );
     }
     out.push_str(
@@ -168,7 +170,7 @@ pub fn errors(text: &str) -> String {
         let _ = writeln!(
             out,
             "    ErrorRow {{ error: ErrorCode::{}, name: {:?}, retriable: {retriable}, message: {:?} }},",
-            to_camel_case(row[1]),
+            row[1].to_upper_camel_case(),
             row[1],
             row[3]
         );

@@ -1,6 +1,8 @@
 //! The string that stands for a `FieldMask` in Protobuf's JSON mapping, such as `user.displayName,photo`.
 //!
 //! It is only an input. Decoding shows the message's `paths`, which filters can look into.
+//!
+//! The mapping converts letter by letter and keeps dots. `heck` would drop the dots, and take a run of capitals for one word.
 
 /// The paths as they are stored, in snake case.
 pub fn split_paths(mask: &str) -> impl Iterator<Item = String> {

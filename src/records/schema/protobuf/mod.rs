@@ -23,6 +23,7 @@ use prost_reflect::{
 use crate::SchemaError;
 use crate::limits::MAX_PUBLIC_IMPORT_PATHS;
 pub use files::{decode_text, load_proto_file};
+pub use printer::camel_case as protobuf_camel_case;
 use printer::{ProtoLayout, print};
 
 /// A registry knows no file name for a schema. Confluent's clients expect this one.

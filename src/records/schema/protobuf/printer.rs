@@ -2,6 +2,8 @@
 //!
 //! Messages keep their order, including the entries that the compiler generates for maps: a record names its message by
 //! position.
+//!
+//! Camel case is written by hand: `protoc` makes `userID` of `user_ID`, where `heck` makes `userId`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -414,7 +416,8 @@ fn is_group_of(extensions: &[ExtensionDescriptor], message: &MessageDescriptor) 
         .any(|group| group == *message)
 }
 
-fn camel_case(name: &str, mut is_upper: bool) -> String {
+/// A name in camel case as `protoc` writes it. `is_upper` capitalises the first letter.
+pub fn camel_case(name: &str, mut is_upper: bool) -> String {
     let mut camel = String::new();
     for character in name.chars() {
         match character {
