@@ -1,6 +1,13 @@
-//! The text of Avro and JSON schemas. Reformatting works on tokens, so properties keep their order and numbers their
+//! JSON as text: schemas, and the records that other crates take apart. Properties keep their order and numbers their
 //! digits; a `serde_json::Value` would lose both.
+//!
+//! serde_json parses, and finds where values end. `tokens` is written by hand, because serde_json has no tokenizer:
+//! schemas may have comments, the editor colours unfinished text, and `RawValue` cannot change a value's whitespace.
+//!
+//! serde_json's feature `raw_value` stays off. With it, every `Value` in the program would read an object with the key
+//! `$serde_json::private::RawValue` as the JSON in that string, which changes a record and evades the limits on depth.
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::SchemaError;
@@ -31,6 +38,28 @@ pub fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
         }
         Some((start, &text[start..at]))
     })
+}
+
+/// The values inside an array, or the names and values inside an object, in their order and with duplicates.
+/// Where the text is cut or invalid, all the rest is the last part.
+pub fn parts(text: &str) -> Vec<&str> {
+    let mut parts = Vec::new();
+    let mut rest = text.get(1..).unwrap_or_default();
+    loop {
+        rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':']);
+        if rest.is_empty() || rest.starts_with(['}', ']']) {
+            return parts;
+        }
+
+        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
+        let end = match values.next() {
+            Some(Ok(_)) => values.byte_offset(),
+            _ => rest.len(),
+        };
+        let (part, after) = rest.split_at(end);
+        parts.push(part);
+        rest = after;
+    }
 }
 
 /// The text with spaces for its `//` and `/* */` comments, which Java's Avro parser allows.

@@ -28,7 +28,7 @@ pub use compatibility::{
 };
 pub use error_type::ErrorType;
 pub use json::{JsonSchema, JsonViolation};
-pub use json_text::tokens as json_tokens;
+pub use json_text::{compact as compact_json, parts as json_parts, tokens as json_tokens};
 pub use limits::MAX_REASONS;
 use limits::{MAX_BUNDLE_BYTES, MAX_MESSAGE_CHARS, MAX_NAME_BYTES};
 pub use protobuf::{decode_text, load_proto_file, protobuf_camel_case};
