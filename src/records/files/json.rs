@@ -1,7 +1,11 @@
 //! Splits text into JSON values in chunks, and extracts members and bytes from them.
 //!
 //! Numbers keep their digits: a parser's floating point would change amounts of money and long ids.
+//!
+//! `JsonSplitter` is written by hand, because serde_json cannot resume in the next chunk. A file is never read whole,
+//! each record has its line and a limit on its size, and an import can go on after an invalid one.
 
+pub use klar_schema::{compact_json as compact, json_parts as parts};
 use serde::de::IgnoredAny;
 
 use super::{EXCERPT_CHARS, MAX_RECORD_BYTES, RecordFormatError};
@@ -243,48 +247,6 @@ fn to_format_error(error: &serde_json::Error, text: &str, line: u64) -> RecordFo
     RecordFormatError::new(on_line[start..].trim(), why, "correct it").at(line + number as u64 - 1)
 }
 
-/// The end of the value that begins at `start`. The text must be valid JSON.
-fn end_of(text: &[u8], start: usize) -> usize {
-    let (mut depth, mut at) = (0_usize, start);
-    while at < text.len() {
-        match text[at] {
-            b'"' => {
-                at += 1;
-                while at < text.len() && text[at] != b'"' {
-                    at += 1 + usize::from(text[at] == b'\\');
-                }
-            }
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' if depth > 0 => depth -= 1,
-            b'}' | b']' | b',' | b':' if depth == 0 => return at,
-            byte if depth == 0 && byte.is_ascii_whitespace() => return at,
-            _ => {}
-        }
-        at = (at + 1).min(text.len());
-        let is_closed = matches!(text[at - 1], b'"' | b'}' | b']');
-        if depth == 0 && is_closed {
-            return at;
-        }
-    }
-    text.len()
-}
-
-/// The values inside an array, or the names and values inside an object, in their order.
-pub fn parts(text: &str) -> Vec<&str> {
-    let bytes = text.as_bytes();
-    let (mut at, mut parts) = (1, Vec::new());
-    while at + 1 < bytes.len() {
-        if bytes[at].is_ascii_whitespace() || bytes[at] == b',' || bytes[at] == b':' {
-            at += 1;
-            continue;
-        }
-        let end = end_of(bytes, at).max(at + 1);
-        parts.push(&text[at..end]);
-        at = end;
-    }
-    parts
-}
-
 /// The names of an object, each with the text of its value.
 pub fn members(object: &str) -> Vec<(String, &str)> {
     let parts = parts(object);
@@ -302,42 +264,6 @@ pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
 /// Decodes a JSON string.
 pub fn unquote(quoted: &str) -> String {
     serde_json::from_str(quoted).unwrap_or_default()
-}
-
-/// The same JSON without whitespace and with normalized string escapes.
-pub fn compact(json: &str) -> String {
-    let bytes = json.as_bytes();
-    let (mut at, mut compact) = (0, String::with_capacity(json.len()));
-    while at < bytes.len() {
-        let end = match bytes[at] {
-            b'"' => end_of(bytes, at),
-            _ => json.ceil_char_boundary(at + 1),
-        };
-        let part = &json[at..end];
-        match bytes[at] {
-            b'"' if part.contains('\\') => compact.push_str(&quoted(&unquote(part))),
-            byte if byte.is_ascii_whitespace() => {}
-            _ => compact.push_str(part),
-        }
-        at = end;
-    }
-    compact
-}
-
-/// Splits JSON into its strings, its numbers and keywords, and the single characters between them.
-pub fn tokens(mut json: &str) -> Vec<&str> {
-    let mut tokens = Vec::new();
-    while let Some(first) = json.chars().next() {
-        let end = if first == '"' || first == '-' || first.is_ascii_alphanumeric() {
-            json.ceil_char_boundary(end_of(json.as_bytes(), 0))
-        } else {
-            first.len_utf8()
-        };
-        let (token, rest) = json.split_at(end);
-        tokens.push(token);
-        json = rest;
-    }
-    tokens
 }
 
 /// Encodes text as a JSON string.

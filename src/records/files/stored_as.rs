@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_decode::{SchemaOrigin, TypedValueEncoder, encode_fixed_width, leading_schema_id};
 use klar_model::{FormatChoice, RecordFormat};
+use klar_schema::json_tokens;
 use ring::digest::{SHA256, digest};
 
 use super::{excerpt, json};
@@ -218,9 +219,8 @@ impl<'a> StoredAs<'a> {
 
 /// An export is valid JSON, so it has quoted each NaN and infinity of the `stored` text. This removes those quotes.
 fn restore_non_finite(edited: &str, stored: &str) -> Result<Vec<u8>, String> {
-    let stored = json::tokens(stored);
-    let mut tokens = json::tokens(edited);
-
+    let stored: Vec<&str> = json_tokens(stored).map(|(_, token)| token).collect();
+    let mut quoted_words = Vec::new();
     for word in json::NON_FINITE
         .into_iter()
         .filter(|word| stored.contains(word))
@@ -231,11 +231,19 @@ fn restore_non_finite(edited: &str, stored: &str) -> Result<Vec<u8>, String> {
                 "it was edited, and has {word} both as a number and as text"
             ));
         }
-        for token in tokens.iter_mut().filter(|token| **token == quoted) {
-            *token = word;
+        quoted_words.push(quoted);
+    }
+
+    let mut restored = String::with_capacity(edited.len());
+    let mut copied = 0;
+    for (at, token) in json_tokens(edited) {
+        if quoted_words.iter().any(|quoted| quoted == token) {
+            restored.extend([&edited[copied..at], token.trim_matches('"')]);
+            copied = at + token.len();
         }
     }
-    Ok(tokens.concat().into_bytes())
+    restored.push_str(&edited[copied..]);
+    Ok(restored.into_bytes())
 }
 
 fn checksum(text: Option<&[u8]>) -> String {
