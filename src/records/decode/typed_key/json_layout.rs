@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use klar_schema::json_tokens;
+use klar_schema::json_parts;
 
 /// The field names and list positions that lead to a value.
 type ValuePath = Vec<String>;
@@ -78,27 +78,41 @@ fn value_spans(json: &str) -> Option<Vec<(ValuePath, Range<usize>)>> {
     // This also limits the depth.
     serde_json::from_str::<serde_json::Value>(json).ok()?;
 
-    let (mut spans, mut path) = (Vec::new(), ValuePath::new());
-    let mut tokens = json_tokens(json).peekable();
-    while let Some((start, token)) = tokens.next() {
-        match (token, tokens.peek().copied()) {
-            ("{" | "[", Some((end, "}" | "]"))) => {
-                tokens.next();
-                spans.push((path.clone(), start..end + 1));
-            }
-            ("{" | "[", _) => path.push("0".to_owned()),
-            ("}" | "]", _) => _ = path.pop(),
-            (":", _) => {}
-            (",", _) => {
-                // A field's name keeps its quotes, so only a position is a number.
-                let step = path.last_mut()?;
-                if let Ok(position) = step.parse::<usize>() {
-                    *step = (position + 1).to_string();
-                }
-            }
-            (name, Some((_, ":"))) => *path.last_mut()? = respell(name),
-            _ => spans.push((path.clone(), start..start + token.len())),
-        }
-    }
+    let mut spans = Vec::new();
+    add_spans(json, json.trim_ascii(), &mut ValuePath::new(), &mut spans);
     Some(spans)
+}
+
+/// Adds the spans of `value`, which is a slice of `json`.
+fn add_spans(
+    json: &str,
+    value: &str,
+    path: &mut ValuePath,
+    spans: &mut Vec<(ValuePath, Range<usize>)>,
+) {
+    // A field's name keeps its quotes, so it differs from every position.
+    let children: Vec<(String, &str)> = if value.starts_with('{') {
+        let parts = json_parts(value);
+        let fields = parts.as_chunks().0.iter();
+        fields
+            .map(|&[name, child]| (respell(name), child))
+            .collect()
+    } else if value.starts_with('[') {
+        let items = json_parts(value).into_iter().enumerate();
+        items
+            .map(|(position, child)| (position.to_string(), child))
+            .collect()
+    } else {
+        Vec::new()
+    };
+
+    if children.is_empty() {
+        let start = value.as_ptr().addr() - json.as_ptr().addr();
+        spans.push((path.clone(), start..start + value.len()));
+    }
+    for (step, child) in children {
+        path.push(step);
+        add_spans(json, child, path, spans);
+        path.pop();
+    }
 }
