@@ -1,5 +1,8 @@
 //! Serializes a start file as TOML that `format` parses back to the same value. Users are left out, because they
 //! have passwords.
+//!
+//! `toml_writer` writes the strings. The layout is chosen here, because `toml`'s serializer would not write that of the
+//! manual: it turns `settings = { … }` and `at = { … }` into sections, and `rate = 10` into `rate = 10.0`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,6 +15,7 @@ use klar_model::{
     ShareBehaviour, ShareConsumerPlan, StartConsumersRequest, TRANSACTION_TIMEOUT_MS,
     TopicSubscription, has_hidden, is_hidden_at,
 };
+use toml_writer::{ToTomlValue as _, TomlStringBuilder};
 
 use super::clients::{
     DEFAULT_MAX_POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions,
@@ -78,27 +82,35 @@ pub fn acls_to_toml<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) -> Strin
 
 /// Quotes a TOML string. It prefers a literal string, since keys and values are often JSON.
 fn quoted(text: &str) -> String {
-    if !text.contains('\'') && !has_hidden(text) && text.contains(['"', '\\']) {
-        return format!("'{text}'");
+    let builder = TomlStringBuilder::new(text);
+    if !has_hidden(text)
+        && let Some(plain) = builder.as_basic_pretty().or_else(|| builder.as_literal())
+    {
+        return plain.to_toml_value();
     }
-    let mut quoted = "\"".to_owned();
-    for (at, c) in text.char_indices() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if is_hidden_at(text, at) => {
-                // Writing to a String cannot fail.
-                let _ = write!(quoted, "\\U{:08X}", u32::from(c));
-            }
-            c => quoted.push(c),
+
+    // `toml_writer` escapes only ASCII, and would leave characters that are invisible or that a terminal acts on.
+    let basic = builder.as_basic().to_toml_value();
+    let mut quoted = String::with_capacity(basic.len());
+    for (at, c) in basic.char_indices() {
+        if is_hidden_at(&basic, at) {
+            // Writing to a String cannot fail.
+            let _ = write!(quoted, "\\U{:08X}", u32::from(c));
+        } else {
+            quoted.push(c);
         }
     }
-    quoted.push('"');
     quoted
 }
 
-/// Whether the text has several lines and can stand unescaped in a multi-line literal string.
-fn fits_literal_lines(text: &str) -> bool {
-    text.contains('\n') && !text.contains('\'') && !text.split('\n').any(has_hidden)
+/// Quotes a TOML string, and keeps its lines if they need no escapes.
+fn quoted_lines(text: &str) -> String {
+    match TomlStringBuilder::new(text).as_ml_literal() {
+        Some(lines) if text.contains('\n') && !text.split('\n').any(has_hidden) => {
+            lines.to_toml_value()
+        }
+        _ => quoted(text),
+    }
 }
 
 fn list<T>(all: &[T], one: impl Fn(&T) -> String) -> String {
@@ -168,10 +180,7 @@ impl TomlWriter {
         }
         match &schema.file {
             Some(file) => self.put_text("file", Some(file)),
-            None if fits_literal_lines(&source.text) => {
-                self.put("text", format!("'''\n{}'''", source.text))
-            }
-            None => self.put_text("text", Some(&source.text)),
+            None => self.put("text", quoted_lines(&source.text)),
         }
         let reference = |one: &SchemaReference| {
             let (name, subject) = (quoted(&one.name), quoted(&one.subject));
