@@ -7,7 +7,6 @@
 #[doc(no_inline)]
 pub use cluster::{Cluster, ClusterConfig, ClusterError};
 
-#[doc(hidden)]
 pub mod cli;
 
 /// Starting, breaking and stopping a cluster. Begin with [`Cluster`].

@@ -34,7 +34,6 @@ use super::command_result::CommandResult;
 use super::link;
 use super::stream::AttachedViewers;
 
-#[doc(hidden)]
 pub use self::activity::ActivityLineKind;
 
 /// The socket's name in the data directory.

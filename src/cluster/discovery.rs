@@ -27,7 +27,6 @@ const MAX_ENTRY_BYTES: usize = 64 * 1024;
 static MAY_REGISTER_IN_HOME: AtomicBool = AtomicBool::new(false);
 
 /// Lets the clusters of this process add their second entry. A program that embeds klar leaves the user's home alone.
-#[doc(hidden)]
 pub fn allow_entries_in_home() {
     MAY_REGISTER_IN_HOME.store(true, Ordering::Relaxed);
 }

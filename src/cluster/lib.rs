@@ -257,7 +257,6 @@ impl Cluster {
     }
 
     /// Like [`Cluster::start`] or [`Cluster::start_again`], with the options that only the command line offers.
-    #[doc(hidden)]
     pub fn start_with(
         config: ClusterConfig,
         ports: PortChoice,
@@ -272,7 +271,6 @@ impl Cluster {
     }
 
     /// Undoes [`Cluster::exit_when_stopped`], so that the caller chooses the exit code.
-    #[doc(hidden)]
     pub fn return_when_stopped(&self) {
         self.thread.exit_on_stop.store(false, Ordering::Release);
     }

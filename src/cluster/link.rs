@@ -444,7 +444,6 @@ impl ClusterLink {
     }
 
     /// Makes every request of an application wait in the returned queue, for as long as that exists.
-    #[doc(hidden)]
     pub fn hold_requests(&self) -> std::sync::mpsc::Receiver<HeldRequest> {
         let (holder, held) = hold_channel();
         blocking::wait(
@@ -454,14 +453,12 @@ impl ClusterLink {
     }
 
     /// Adds an event that happened outside the cluster to its log.
-    #[doc(hidden)]
     pub fn record_event(&self, kind: EventKind) {
         self.try_send(ClusterRequest::Check(CheckRequest::Event(Box::new(kind))));
     }
 
     /// Starts the schema registry if it was left on, without waiting for its schemas. `fallback_port` is used like the
     /// port of `RegistryCommand::Start`, if the registry's last port is taken.
-    #[doc(hidden)]
     pub fn resume_registry(&self, fallback_port: Option<u16>) {
         self.try_send(ClusterRequest::Registry(RegistryMessage::Resume(
             fallback_port,
@@ -469,13 +466,11 @@ impl ClusterLink {
     }
 
     /// Lets `klar ctl wait ready` succeed, once the queued start files are applied. Call it after `Cluster::start_with`.
-    #[doc(hidden)]
     pub fn finish_startup(&self) {
         blocking::wait(self.call(ClusterRequest::FinishStartup));
     }
 
     /// Sets what later snapshots say about the check.
-    #[doc(hidden)]
     pub fn set_check_status(&self, status: CheckStatus) {
         self.try_send(ClusterRequest::Check(CheckRequest::Status(Arc::new(
             status,
@@ -499,7 +494,6 @@ impl ClusterLink {
     }
 
     /// Ends what the process's own window was watching, when the cluster goes on without it.
-    #[doc(hidden)]
     pub fn on_window_closed(&self) {
         self.is_window_closed.store(true, Ordering::Release);
         self.try_send(ClusterRequest::Viewer(OWN_WINDOW, ViewerRequest::Leave));

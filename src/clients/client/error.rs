@@ -83,7 +83,6 @@ impl ClientError {
     }
 
     /// Kafka's error, if a broker responded with one.
-    #[doc(hidden)]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             ClientError::Broker { code, .. } => ErrorCode::from_code(*code),

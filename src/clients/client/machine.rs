@@ -25,7 +25,6 @@ pub trait ClientMachine {
     fn next_wakeup(&self) -> Option<Time>;
 
     /// Call when a topic is known to have grown, so that the client does not wait for its next metadata refresh.
-    #[doc(hidden)]
     fn expect_partitions(&mut self, _now: Time, _topic: &str, _total: i32) {}
 }
 

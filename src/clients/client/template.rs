@@ -179,7 +179,6 @@ impl RecordTemplate {
     /// many, these are the extremes and some between them. Fixed text has one choice.
     ///
     /// Without a `count`, `{n}` has no last value, so only its first is listed.
-    #[doc(hidden)]
     pub fn choices(&self, count: Option<u64>, now: Time) -> Vec<Vec<String>> {
         let sorted = |part: &TemplatePart| {
             let mut choices = part.choices(count.map(|count| count.saturating_sub(1)), now);

@@ -62,7 +62,6 @@ pub use self::tls_server::{TLS_HANDSHAKE_RECORD, TlsServer, explain_client_certi
 use self::trust::CertificateChecks;
 
 /// The parsers that the fuzz target `key_stores` calls.
-#[doc(hidden)]
 pub mod parsers {
     pub use crate::certificate::{ParsedX509, common_name};
     pub use crate::identity::ClientIdentities;
@@ -124,7 +123,6 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// Same as [`ConnectionProfile::access`].
-    #[doc(hidden)]
     pub fn open_profile(profile: &ConnectionProfile) -> Result<ClusterAccess, ClientConfigError> {
         let mut passwords = Passwords::new();
         let mut prompted = Vec::new();
@@ -184,7 +182,6 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// Same as [`ClusterAccess::dial`].
-    #[doc(hidden)]
     pub async fn dial_with_renewal(
         &self,
         to: &BrokerAddress,

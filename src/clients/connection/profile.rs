@@ -97,7 +97,6 @@ impl ConnectionProfile {
     ///
     /// # Errors
     /// The file cannot be read.
-    #[doc(hidden)]
     pub fn values_of(&self, keys: &[&str]) -> Result<BTreeMap<String, String>, ClientConfigError> {
         let passwords = Passwords::new();
         let settings = ClientSettings::read(self, &passwords)?;

@@ -23,7 +23,6 @@ impl Cluster {
     ///
     /// # Errors
     /// The group has no coordinator within the time limit.
-    #[doc(hidden)]
     pub fn remove_group_members(
         &self,
         group: &str,
@@ -57,7 +56,6 @@ impl Cluster {
     ///
     /// # Errors
     /// The group has no coordinator within the time limit.
-    #[doc(hidden)]
     pub fn remove_share_member(&self, group: &str, member: &str) -> Result<(), ClusterError> {
         let remove = async |context: &JobContext| {
             let timeout = CallTimeout {

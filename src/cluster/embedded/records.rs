@@ -143,7 +143,6 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`Cluster::records`].
-    #[doc(hidden)]
     pub fn committed_records(&self, topic: &str) -> Result<Vec<TopicRecord>, ClusterError> {
         let (deadline, isolation) = (self.deadline(), Isolation::ReadCommitted);
         // This lookup comes first, because only its success shows that restarted brokers have replayed the metadata.
@@ -165,7 +164,6 @@ impl Cluster {
     ///
     /// # Errors
     /// The schema registry is on, but does not respond.
-    #[doc(hidden)]
     pub fn evaluate_records(
         &self,
         topic: &str,

@@ -99,7 +99,6 @@ fn explain_missing_history(has_window: bool) -> &'static str {
 
 impl ClusterLink {
     /// Keeps the snapshots of the last minutes from now on.
-    #[doc(hidden)]
     pub fn start_recording(&self) -> io::Result<()> {
         blocking::wait(self.call(ClusterRequest::StartRecording));
         let link = self.clone();
@@ -114,7 +113,6 @@ impl ClusterLink {
     }
 
     /// The last requests that arrived at `since` or later, for a recording.
-    #[doc(hidden)]
     pub fn requests_for_recording(&self, since: WallTime) -> RecordingAppendix {
         let requests = self.requests();
         blocking::wait(read_requests(&JobContext { requests }, since))

@@ -16,7 +16,6 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::explanations::OLD_VERSION_REMEDY;
 use self::explanations::explain;
 use self::login_advice::{explain_refusal, is_past_failure, listener_of};
@@ -43,7 +42,6 @@ pub struct ConnectionHistory {
     #[serde(default)]
     pub isolation: Option<Isolation>,
     #[serde(default, skip_serializing_if = "super::ReadHistory::is_empty")]
-    #[doc(hidden)]
     pub reads: super::ReadHistory,
     /// The addresses that Metadata advertised to the client; `None` if it has not requested Metadata.
     pub told: Option<Arc<AdvertisedBrokers>>,
@@ -51,24 +49,18 @@ pub struct ConnectionHistory {
     pub ended: Option<ConnectionEnd>,
     /// Set if the client has logged in or shown a certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub principal: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub login_failure: Option<Box<super::LoginFailure>>,
     #[serde(default, skip_serializing_if = "super::ClientActivity::is_empty")]
-    #[doc(hidden)]
     pub activity: super::ClientActivity,
     /// Set if the client runs on this machine and the operating system reports it. The cluster adds it, not the broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub process: Option<Arc<super::ClientProcess>>,
     /// The cluster adds it too, for an application's connection that has sent a request or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub run: Option<super::RunId>,
     #[serde(default, skip_serializing_if = "super::RunFacts::is_empty")]
-    #[doc(hidden)]
     pub facts: super::RunFacts,
 }
 
@@ -83,7 +75,6 @@ pub struct ApiUsage {
     pub last_error: Option<Cow<'static, str>>,
 }
 
-#[doc(hidden)]
 impl ApiUsage {
     /// Records as the last error that this topic does not exist.
     pub fn set_missing_topic(&mut self, topic: &str) {
@@ -119,7 +110,6 @@ pub struct ConnectionEnd {
     pub why: String,
 }
 
-#[doc(hidden)]
 impl ConnectionEnd {
     pub fn reason(&self) -> CloseReason<'_> {
         CloseReason::parse(&self.why)
@@ -141,7 +131,6 @@ const POLL_APIS: [&str; 5] = [
 
 impl ConnectionSnapshot {
     /// The number of requests other than fetches and group heartbeats.
-    #[doc(hidden)]
     pub fn requests_besides_polls(&self) -> u64 {
         let apis = self.contact.asked.iter();
         let polls = apis.filter(|usage| POLL_APIS.contains(&&*usage.api));
@@ -156,20 +145,17 @@ impl ConnectionSnapshot {
     }
 
     /// Whether the broker closed it because it had not joined its cluster yet.
-    #[doc(hidden)]
     pub fn was_closed_before_join(&self) -> bool {
         let ended = self.contact.ended.as_ref();
         ended.is_some_and(|end| end.reason() == CloseReason::NotJoined)
     }
 
     /// How many of its requests to this API got no error.
-    #[doc(hidden)]
     pub fn successes(&self, api: &str) -> u64 {
         ApiUsage::successes(&self.contact.asked, api)
     }
 
     /// Whether the client closed it without a request or a failed handshake.
-    #[doc(hidden)]
     pub fn was_closed_unused(&self) -> bool {
         let ended = self.contact.ended.as_ref();
         self.requests == 0
@@ -190,7 +176,6 @@ impl ConnectionSnapshot {
 
     /// Whether it cannot be another broker's, whatever its client id is. Brokers never log in or name their software,
     /// and only for clients are advertised addresses and closed connections recorded.
-    #[doc(hidden)]
     pub fn is_surely_a_client(&self) -> bool {
         let history = &self.contact;
         self.own
@@ -318,7 +303,6 @@ impl ClusterSnapshot {
     }
 
     /// Each diagnosis with the connections that it is about, which are sorted by their start.
-    #[doc(hidden)]
     pub fn diagnosed_connections(
         &self,
         now: Time,
@@ -327,7 +311,6 @@ impl ClusterSnapshot {
     }
 
     /// The same, for a caller that has already sorted the connections by client.
-    #[doc(hidden)]
     pub fn diagnose_each<'a: 'b, 'b>(
         &'a self,
         clients: impl Iterator<Item = &'b crate::ClientConnections<'a>>,

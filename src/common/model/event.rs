@@ -53,7 +53,6 @@ pub enum EventKind {
         recovered_bytes: u64,
     },
     /// The cluster has started, and these brokers had not stopped cleanly.
-    #[doc(hidden)]
     ClusterRecovered {
         brokers: Vec<BrokerId>,
         /// Whether committed records may be lost, as after a power loss.
@@ -124,14 +123,12 @@ pub enum EventKind {
         cause: String,
     },
     /// A network split began. A [`EventKind::LinkCut`] follows for each link across it.
-    #[doc(hidden)]
     BrokersCutOff {
         brokers: Vec<BrokerId>,
         from_clients: bool,
         cause: String,
     },
     /// A network split ended.
-    #[doc(hidden)]
     BrokersReconnected {
         brokers: Vec<BrokerId>,
         cause: String,
@@ -153,7 +150,6 @@ pub enum EventKind {
         cause: String,
     },
     /// `klar check` did something to the program that it checks, or saw it exit. `step` is a sentence.
-    #[doc(hidden)]
     CheckStep {
         step: String,
         is_fault: bool,
@@ -247,7 +243,6 @@ pub enum EventKind {
         after: Option<BrokerId>,
         /// The earliest timestamp that producers gave a batch's first record up to then, which shows how long it waited.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[doc(hidden)]
         record_timestamp_ms: Option<i64>,
     },
     IsrChanged {
@@ -352,7 +347,6 @@ pub enum EventKind {
         cause: String,
     },
     /// A coordinator removed a group's offsets, because their retention had passed.
-    #[doc(hidden)]
     OffsetsExpired {
         group: String,
         partitions: u32,
@@ -361,7 +355,6 @@ pub enum EventKind {
     },
     /// A member of a share group did not acknowledge records in time. They are available again, unless they have
     /// reached the delivery limit.
-    #[doc(hidden)]
     ShareLocksExpired {
         group: String,
         topic: String,
@@ -372,7 +365,6 @@ pub enum EventKind {
         client_id: String,
     },
     /// A share group will not deliver these records again, although nobody accepted them.
-    #[doc(hidden)]
     ShareRecordsArchived {
         group: String,
         topic: String,
@@ -382,20 +374,17 @@ pub enum EventKind {
         cause: super::ArchiveCause,
     },
     /// Archived records could not be written to their group's dead-letter topic.
-    #[doc(hidden)]
     DeadLetterFailed {
         group: String,
         dead_letter_topic: String,
         cause: String,
     },
     /// klar has moved a group's offsets, or has seen how the application reacted. `change` is a sentence.
-    #[doc(hidden)]
     GroupReset {
         group: String,
         change: String,
     },
     /// klar has removed a member from its group, on request or because its process had exited.
-    #[doc(hidden)]
     MemberRemoved {
         group: String,
         member: String,
@@ -471,14 +460,12 @@ pub enum EventKind {
         cause: String,
     },
     /// The first denial of this action to this principal.
-    #[doc(hidden)]
     AccessDenied {
         principal: String,
         action: super::AclAction,
         cause: super::DenialCause,
     },
     /// An ACL, a user, a quota or the authorizer has changed. `change` is a sentence.
-    #[doc(hidden)]
     SecurityChanged {
         change: String,
     },

@@ -87,7 +87,6 @@ impl FailureKind {
     }
 }
 
-#[doc(hidden)]
 impl Failure {
     /// `None` for a failure that is only shown.
     pub fn kind(&self) -> Option<FailureKind> {

@@ -33,7 +33,6 @@ impl ClusterSnapshot {
     }
 
     /// Whether every link between this broker and the others is cut in both directions.
-    #[doc(hidden)]
     pub fn is_isolated(&self, id: BrokerId) -> bool {
         let is_cut = |from, to| self.link(from, to).is_some_and(|link| link.cut);
         let mut others = self.brokers.iter().filter(|other| other.id != id);
@@ -94,13 +93,11 @@ impl ClusterSnapshot {
     }
 
     /// Whether the outcomes of newer commands have pushed this one out.
-    #[doc(hidden)]
     pub fn has_dropped_outcome(&self, id: CommandId) -> bool {
         self.outcomes.len() == OUTCOMES_KEPT && self.outcomes.iter().all(|outcome| outcome.id > id)
     }
 
     /// The voters of the controller quorum; none if the quorum is not known.
-    #[doc(hidden)]
     pub fn voters(&self) -> Vec<BrokerId> {
         let replicas = self.quorum.iter().flat_map(|quorum| &quorum.replicas);
         let voters = replicas.filter(|replica| replica.voter);
@@ -125,7 +122,6 @@ impl BrokerSnapshot {
 
 impl TopicSnapshot {
     /// The number of offsets in all of its logs.
-    #[doc(hidden)]
     pub fn offsets_in_logs(&self) -> u64 {
         let counts = self.partitions.iter().map(|p| p.log_end - p.log_start);
         counts.fold(0, |sum, count| {
@@ -149,14 +145,12 @@ impl TopicSnapshot {
     }
 
     /// The topic's `min.insync.replicas`, or 1 if it is not reported.
-    #[doc(hidden)]
     pub fn min_insync_replicas(&self) -> usize {
         let config = self.config("min.insync.replicas");
         config.and_then(|one| one.value.parse().ok()).unwrap_or(1)
     }
 
     /// The in-sync replicas that acks=all needs. Kafka 4 caps `min.insync.replicas` at the number of replicas.
-    #[doc(hidden)]
     pub fn effective_min_isr(&self, partition: &PartitionSnapshot) -> usize {
         self.min_insync_replicas().min(partition.replicas.len())
     }
@@ -174,13 +168,11 @@ impl PartitionSnapshot {
         leader.is_some_and(|replica| replica.state == ReplicaState::Leader)
     }
 
-    #[doc(hidden)]
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
     /// Its replicas once a reassignment has completed, the preferred leader first.
-    #[doc(hidden)]
     pub fn target_replicas(&self) -> Vec<BrokerId> {
         let brokers = self.replicas.iter().map(|replica| replica.broker);
         brokers.filter(|id| !self.removing.contains(id)).collect()

@@ -22,12 +22,9 @@ pub const MAX_INJECTED_DELAY_MS: u64 = 600_000;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct InjectionRule {
-    #[doc(hidden)]
     pub fault: InjectedFault,
-    #[doc(hidden)]
     #[serde(default)]
     pub selector: RequestSelector,
-    #[doc(hidden)]
     #[serde(default)]
     pub schedule: InjectionSchedule,
 }
@@ -81,7 +78,6 @@ pub struct InjectionSchedule {
 }
 
 impl InjectionRule {
-    #[doc(hidden)]
     pub fn new(fault: InjectedFault) -> InjectionRule {
         InjectionRule {
             fault,
@@ -295,7 +291,6 @@ pub struct InjectionSnapshot {
 
 impl InjectionSnapshot {
     /// An armed rule without matches.
-    #[doc(hidden)]
     pub fn new(id: u64, rule: InjectionRule, added_at: Time) -> InjectionSnapshot {
         InjectionSnapshot {
             id,

@@ -32,57 +32,42 @@ mod security;
 mod snapshot;
 mod start_files;
 mod static_str;
-#[doc(hidden)]
 pub mod stories;
 mod text;
 mod traffic;
 
 pub use check::*;
-#[doc(hidden)]
 pub use clients::activity::*;
-#[doc(hidden)]
 pub use clients::connect::*;
-#[doc(hidden)]
 pub use clients::consumer_output::*;
 pub use clients::consumers::*;
-#[doc(hidden)]
 pub use clients::deliveries::*;
-#[doc(hidden)]
 pub use clients::exited_members::*;
 pub use clients::group_resets::*;
 pub use clients::groups::*;
 pub use clients::health_memory::*;
-#[doc(hidden)]
 pub use clients::intended::*;
-#[doc(hidden)]
 pub use clients::libraries::*;
 pub use clients::paused_programs::*;
 pub use clients::problem::*;
 pub use clients::producers::*;
 pub use clients::reads::*;
-#[doc(hidden)]
 pub use clients::refusals::*;
-#[doc(hidden)]
 pub use clients::routes::*;
-#[doc(hidden)]
 pub use clients::run_facts::*;
-#[doc(hidden)]
 pub use clients::runs::*;
 pub use clients::share_consumers::*;
 pub use clients::share_groups::*;
-#[doc(hidden)]
 pub use clients::topic_events::*;
 pub use clients::transactions::*;
 pub use clients::waiting_sends::*;
 pub use close_reason::{CloseReason, ForeignProtocol};
 pub use cluster::files::*;
 pub use cluster::listeners::*;
-#[doc(hidden)]
 pub use cluster::long_running::*;
 pub use cluster::pace_period::PacePeriod;
 pub use cluster::pace_period::PaceSnapshot;
 pub use cluster::remote::*;
-#[doc(hidden)]
 pub use cluster::splits::*;
 pub use cluster::totals::ClusterTotals;
 pub use command::*;
@@ -92,9 +77,7 @@ pub use event::severity::EventSeverity;
 pub use event::*;
 pub use failure_kind::FailureKind;
 pub use injection::*;
-#[doc(hidden)]
 pub use missing_apis::{MISSING_FEATURES, MissingFeature, STREAMS_GROUPS};
-#[doc(hidden)]
 pub use records::activity_list::*;
 pub use records::contents::*;
 pub use records::copying::*;
@@ -105,16 +88,13 @@ pub use records::format_choice::*;
 pub use records::key_placement::*;
 pub use records::labels::*;
 pub use records::omissions::*;
-#[doc(hidden)]
 pub use records::partitioning::*;
-#[doc(hidden)]
 pub use records::record_count::*;
 pub use records::resend::*;
 pub use records::schemas::*;
 pub use records::selection::*;
 pub use records::transfers::*;
 pub use records::value_sample::*;
-#[doc(hidden)]
 pub use records::write_counts::*;
 pub use security::acls::*;
 pub use security::*;

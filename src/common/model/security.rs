@@ -83,7 +83,6 @@ pub struct ListenerRequirements {
 
 impl ListenerRequirements {
     /// Whether only clients with a login or a certificate are let in.
-    #[doc(hidden)]
     pub fn authenticates(&self) -> bool {
         self.protocol.has_sasl() || self.needs_client_certificate
     }

@@ -42,7 +42,6 @@ pub struct ClusterSnapshot {
     pub links: Vec<LinkSnapshot>,
     /// The sets of brokers that are cut off. Their links are in `links`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub splits: Vec<super::NetworkSplit>,
     /// The speed of the cluster's clock.
     pub pace: PaceSnapshot,
@@ -57,38 +56,29 @@ pub struct ClusterSnapshot {
     pub gone: Vec<ConnectionSnapshot>,
     /// The connections that clients had to brokers which then went down. A restarted broker uses their ids again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub lost_connections: Vec<Arc<ConnectionSnapshot>>,
     /// The connected and the last ended runs of applications, by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub runs: Arc<Vec<Arc<super::ClientRun>>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub registry_refusals: Vec<super::RegistryRefusal>,
     /// When topics were deleted whose events are no longer in `events`, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub earlier_deletions: Arc<Vec<(String, Time)>>,
     /// When the offsets of unused groups expired, for the events that are no longer in `events`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub earlier_offset_expiries: Arc<Vec<(String, Time)>>,
     /// The latest deletions of records that no application had fetched, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub unread_deletions: Arc<Vec<super::UnreadDeletion>>,
     /// When the machine slept or klar was suspended while clients were connected, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub sleeps: Vec<std::ops::Range<Time>>,
     /// Set while the logs are filling the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub filling_disk: Option<super::DiskUsage>,
     /// When the cluster was last reset. What clients had done until then is forgotten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub last_reset: Option<Time>,
     /// Counts of idle requests on connections between brokers.
     pub polls: Vec<IdleRequestCount>,
@@ -102,7 +92,6 @@ pub struct ClusterSnapshot {
     pub lanes: Vec<Arc<RecordLane>>,
     /// The newest records of the focused lanes on each replica that [is a stale leader](ReplicaSnapshot::is_stale_leader).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub stale_leader_lanes: Vec<(BrokerId, Arc<RecordLane>)>,
     pub record: Option<Arc<RecordLookup>>,
     pub segment: Option<Arc<SegmentDetail>>,
@@ -111,16 +100,13 @@ pub struct ClusterSnapshot {
     pub browse: Option<Arc<BrowseSnapshot>>,
     /// The searches beside `browse`. They hold whole records, so they are in no file and no JSON output.
     #[serde(skip)]
-    #[doc(hidden)]
     pub side_searches: std::collections::BTreeMap<super::SearchSlot, Arc<BrowseSnapshot>>,
     /// The open Activity lists, by viewer. Like searches, they are in no file and no JSON output.
     #[serde(skip)]
-    #[doc(hidden)]
     pub activity: BTreeMap<u64, Arc<super::ActivityList>>,
     pub producers: Vec<ProducerSnapshot>,
     /// The single records that klar's own producer has not delivered yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub waiting_sends: Vec<super::WaitingSend>,
     pub consumers: Vec<super::ConsumerSnapshot>,
     /// Topics in their undo period, with the time at which they will be deleted.
@@ -130,11 +116,9 @@ pub struct ClusterSnapshot {
     pub made: Vec<CreatedResources>,
     /// The clients of the window and of demos that were running when klar last stopped, and have not run since.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub interrupted_clients: Vec<super::KeptClient>,
     /// The warning that the start file which was applied last differs from its topics. A reset applies it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub changed_start_file: Option<String>,
     /// Imports and exports of records.
     #[serde(default)]
@@ -155,88 +139,67 @@ pub struct ClusterSnapshot {
     pub remote: Option<super::RemoteSnapshot>,
     /// The schema registry; `None` if klar's own is off, or a remote cluster has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub registry: Option<Arc<super::RegistrySnapshot>>,
     /// The decoded key and value of `record`. They may arrive a little later than it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub record_fields: Option<Arc<super::FocusedRecordFields>>,
     /// The labels of the records in `lanes`, for the topics of the last `Command::LabelRecords`. They may arrive a little
     /// later than the records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub record_labels: Vec<Arc<super::TopicLabels>>,
     /// The output of the consumers that `ConsumerRequest::Watch` has named.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub consumer_output: Vec<Arc<super::ConsumerOutput>>,
     /// The formats that the user has chosen, by topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[doc(hidden)]
     pub topic_formats: Arc<BTreeMap<String, super::TopicFormats>>,
     /// The decoded text of the binary keys in view: by topic, and then sorted by the key's hash.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[doc(hidden)]
     pub key_names: Arc<BTreeMap<String, Vec<(u32, String)>>>,
     /// The rules that make requests fail, oldest first. A finished rule stays until it is removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub injections: Vec<super::InjectionSnapshot>,
     /// Traced requests and findings; `None` for a remote cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub traffic: Option<Arc<super::TrafficSnapshot>>,
     /// Set while `klar check` uses the cluster, and in its recordings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub check: Option<Arc<super::CheckStatus>>,
     /// Users, ACLs and quotas.
     #[serde(default)]
-    #[doc(hidden)]
     pub security: Arc<super::SecuritySnapshot>,
     /// By name. They are not in `groups`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub share_groups: Vec<Arc<super::ShareGroupSnapshot>>,
     /// klar's own share consumers. They are not in `consumers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub share_consumers: Vec<super::ShareConsumerSnapshot>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub group_resets: Vec<Arc<super::GroupReset>>,
     /// What earlier snapshots have shown about the progress and the problems of applications.
     #[serde(default, skip_serializing_if = "super::HealthMemory::is_empty")]
-    #[doc(hidden)]
     pub health_memory: Arc<super::HealthMemory>,
     /// The oldest mark first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub intended_problems: Arc<Vec<super::IntendedProblem>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub connect_failures: Arc<Vec<super::ConnectFailure>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub exited_members: Vec<super::ExitedMember>,
     /// What became of the records of each group's partitions.
     #[serde(default, skip_serializing_if = "super::DeliverySnapshot::is_empty")]
-    #[doc(hidden)]
     pub deliveries: Arc<super::DeliverySnapshot>,
     /// The oldest first, at most [`MAX_TOPIC_EVENTS`](super::MAX_TOPIC_EVENTS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub topic_events: Vec<Arc<super::TopicEvent>>,
     /// At most [`MAX_STORY_FACTS`](super::stories::MAX_STORY_FACTS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub story_facts: Vec<Arc<super::stories::StoryFacts>>,
     /// The writers and readers of the newest records, for the partitions whose lanes are in focus.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub recent_records: Vec<Arc<super::RecentRecords>>,
     /// The timelines of the records that the window asks about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub record_timelines: Vec<Arc<super::RecordTimeline>>,
 }
 
@@ -280,14 +243,12 @@ pub struct BrokerSnapshot {
     #[serde(default)]
     pub disk_problem: Option<String>,
     /// How far the wall clock was ahead of cluster time at `started`, if the two differed.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_wall_offset_ms: Option<i64>,
     /// Effective broker settings by Kafka's names: name, value, whether it is the default.
     pub settings: Vec<(String, String, bool)>,
 }
 
-#[doc(hidden)]
 impl BrokerSnapshot {
     /// A running, unfenced broker, for tests.
     pub fn running(id: BrokerId) -> BrokerSnapshot {
@@ -354,7 +315,6 @@ pub struct InFlightRequest {
     pub waits_for: WaitReason,
     /// When the `timeout_ms` of a parked Produce request ends, so that it fails with `REQUEST_TIMED_OUT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub times_out_at: Option<Time>,
     /// Topics and partitions it is about, the first [`IN_FLIGHT_PARTITIONS`]; empty where that is not known.
     pub partitions: Vec<(String, PartitionIndex)>,
@@ -406,7 +366,6 @@ pub struct QuorumSnapshot {
     /// The voters, then the observers, each sorted by id.
     pub replicas: Vec<QuorumReplica>,
     /// The active controller's sessions with the other unfenced brokers, sorted by id.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sessions: Vec<BrokerSessionSnapshot>,
 }

@@ -17,7 +17,6 @@ pub enum StartFrom {
 }
 
 /// How the name of a lesson's start file begins.
-#[doc(hidden)]
 pub const LESSON_START_FILE_PREFIX: &str = "the experiment \u{201c}";
 
 impl StartFrom {
@@ -34,7 +33,6 @@ impl StartFrom {
 }
 
 /// A snapshot's warning about a changed start file, with the command that applies the file to the cluster in `dir`.
-#[doc(hidden)]
 pub fn with_reset_advice(warning: &str, dir: &Path) -> String {
     let dir = crate::shell_word(&dir.to_string_lossy());
     format!(

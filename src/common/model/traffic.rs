@@ -75,7 +75,6 @@ pub struct TracedRequest {
     /// How many records it wrote, fetched or acquired.
     pub records: u64,
     /// How many offsets a share consumer acknowledged with it, for each type that it used.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub acknowledged: Vec<(super::AcknowledgeType, u64)>,
     pub request_bytes: u64,
@@ -122,7 +121,6 @@ impl Default for TracedRequest {
 }
 
 impl TracedRequest {
-    #[doc(hidden)]
     pub fn arrived_at(&self) -> WallTime {
         WallTime(self.time.0)
     }
@@ -220,7 +218,6 @@ pub struct FoldedRequests {
 }
 
 impl FoldedRequests {
-    #[doc(hidden)]
     pub fn last_arrived_at(&self) -> WallTime {
         WallTime(self.last_time.0)
     }
@@ -406,17 +403,14 @@ pub struct TrafficFinding {
     pub first_seen: Time,
     pub last_seen: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub process: Option<Arc<crate::ClientProcess>>,
 }
 
 impl TrafficFinding {
-    #[doc(hidden)]
     pub fn first_seen_at(&self) -> WallTime {
         WallTime(self.first_seen.0)
     }
 
-    #[doc(hidden)]
     pub fn last_seen_at(&self) -> WallTime {
         WallTime(self.last_seen.0)
     }

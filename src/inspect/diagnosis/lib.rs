@@ -31,22 +31,17 @@
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-#[doc(hidden)]
 pub mod activity;
 pub mod activity_actions;
 mod availability;
 mod compacted_records;
 mod data_loss;
 mod dead_letter_topic;
-#[doc(hidden)]
 pub mod deliveries;
 mod event_filter;
 pub mod faults;
-#[doc(hidden)]
 pub mod flow;
-#[doc(hidden)]
 pub mod group_order;
-#[doc(hidden)]
 pub mod health;
 pub mod key_routing;
 mod link_waits;
@@ -58,12 +53,9 @@ mod replica_spread;
 mod replication_plan;
 mod reset;
 mod reset_sentences;
-#[doc(hidden)]
 pub mod runs;
 mod stranded;
-#[doc(hidden)]
 pub mod summary;
-#[doc(hidden)]
 pub mod unused_groups;
 
 pub use availability::{AvailabilityCheck, PartitionAvailability};
@@ -73,7 +65,6 @@ pub use event_filter::*;
 pub use link_waits::describe_link_waits;
 pub use live_reset::*;
 pub use moved_keys::moved_keys_warning;
-#[doc(hidden)]
 pub use rack_risks::{RackRisk, rack_risks};
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use replication_plan::ReplicationPlan;

@@ -10,7 +10,6 @@
 
 pub mod attached;
 pub mod copying;
-#[doc(hidden)]
 pub mod locations;
 pub mod recorded;
 pub mod recording;
@@ -31,14 +30,12 @@ pub trait SnapshotSource {
     fn latest(&self) -> Arc<ClusterSnapshot>;
 
     /// The newest snapshot, for a reader that requests the next one with `request_paced`.
-    #[doc(hidden)]
     fn peek_latest(&self) -> Arc<ClusterSnapshot> {
         self.latest()
     }
 
     /// Requests the next snapshot. Unless it has a new event, outcome or focus, it may wait until the newest one is
     /// `interval` old. Returns false if the queue is full, so that the caller must try again.
-    #[doc(hidden)]
     fn request_paced(&self, _interval: Duration) -> bool {
         true
     }
@@ -60,7 +57,6 @@ pub trait SnapshotSource {
     fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>);
 
     /// The state of the connection, if the cluster is a klar in another process.
-    #[doc(hidden)]
     fn attachment(&self) -> Option<attached::AttachStatus> {
         None
     }

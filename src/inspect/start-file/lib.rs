@@ -112,7 +112,6 @@ fn read_text(path: &Path) -> Result<String, String> {
 }
 
 /// Names what pasting from a web page has left in the line of a TOML error. Empty if there is nothing.
-#[doc(hidden)]
 pub fn pasted_text_hint(text: &str, error_at: usize) -> &'static str {
     let earlier_lines = text.bytes().take(error_at).filter(|byte| *byte == b'\n');
     match text.lines().nth(earlier_lines.count()) {

@@ -20,7 +20,6 @@ pub use crate::txn_verification::{
     TxnVerifications, VerificationPhase, VerificationVerdict,
 };
 
-#[doc(hidden)]
 impl Broker {
     /// Queues a loopback request, which the next input handles.
     pub fn request_producer_ids_by_loopback(&mut self, now: Time) {

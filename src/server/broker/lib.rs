@@ -56,7 +56,6 @@ mod event_rate;
 mod fetch_sessions;
 mod fetch_watch;
 mod inputs;
-#[doc(hidden)]
 pub mod internals;
 mod loopback;
 mod member_connections;

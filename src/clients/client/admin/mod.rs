@@ -166,20 +166,17 @@ impl AdminClient {
     }
 
     /// Changes a group at its coordinator. The result comes with [`poll_answer`](Self::poll_answer).
-    #[doc(hidden)]
     pub fn change_group(&mut self, now: Time, group: String, change: GroupChange) -> OperationId {
         self.start(now, AdminTask::Group(GroupTask { group, change }), None)
     }
 
     /// Changes ACLs, a credential or a quota, after all earlier such changes. The result comes with
     /// [`poll_answer`](Self::poll_answer).
-    #[doc(hidden)]
     pub fn change_security(&mut self, now: Time, request: SecurityRequest) -> OperationId {
         self.start(now, AdminTask::Security(request), None)
     }
 
     /// Replaces the addresses that new connections fall back on.
-    #[doc(hidden)]
     pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
         self.links.set_bootstrap(bootstrap);
     }

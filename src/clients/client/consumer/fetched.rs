@@ -35,7 +35,6 @@ pub struct VisitCounts {
 impl FetchedRecords {
     /// Splits off the first `max` records, counting control records. Returns them with an upper bound of their number.
     /// The remainder is empty when `from` has reached `next`.
-    #[doc(hidden)]
     pub fn split_off_first(&mut self, max: usize) -> (FetchedRecords, usize) {
         let (end, records) = self.end_of(max);
         let first = FetchedRecords {
@@ -91,7 +90,6 @@ impl FetchedRecords {
 
     /// As [`FetchedRecords::visit`], but stops after the batch with which the records reach `enough_bytes`. `from`
     /// moves past what was visited, so the next call continues there.
-    #[doc(hidden)]
     pub fn visit_next(
         &mut self,
         enough_bytes: u64,
@@ -104,7 +102,6 @@ impl FetchedRecords {
     }
 
     /// As [`FetchedRecords::visit_next`], but also stops before the first record for which `take` returns false.
-    #[doc(hidden)]
     pub fn visit_while(
         &mut self,
         enough_bytes: u64,
@@ -117,7 +114,6 @@ impl FetchedRecords {
     }
 
     /// As [`FetchedRecords::visit_next`], for the records that read_committed skips.
-    #[doc(hidden)]
     pub fn visit_next_aborted(
         &mut self,
         enough_bytes: u64,
@@ -131,14 +127,12 @@ impl FetchedRecords {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn has_transactions(&self) -> bool {
         let mut whole = batches(&self.batches).map_while(Result::ok);
         whole.any(|batch| batch.header().is_transactional())
     }
 
     /// The records that read_committed skips, in the batches that end among these offsets.
-    #[doc(hidden)]
     pub fn aborted_records(&self, offsets: Range<Offset>) -> u64 {
         if self.aborted.is_empty() {
             return 0;

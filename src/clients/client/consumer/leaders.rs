@@ -21,7 +21,6 @@ pub(super) struct SilenceDeadline {
 
 impl Consumer {
     /// Makes the consumer check whether a leader was fenced, after a timeout or when its records have stopped for as long.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_fencing_check(mut self) -> Consumer {
         self.links.checks_fencing = true;
@@ -55,7 +54,6 @@ impl Consumer {
     }
 
     /// Where the consumer fetches each of its partitions.
-    #[doc(hidden)]
     pub fn routes(&self) -> ClientRoutes {
         let mut sent_to = BTreeMap::new();
         for request in self.sent.values() {

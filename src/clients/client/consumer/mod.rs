@@ -272,7 +272,6 @@ impl Consumer {
     }
 
     /// Fetches only about this much of a partition at a time, for a caller that holds a chunk of every partition.
-    #[doc(hidden)]
     pub fn limit_chunks(&mut self, topic: &str, partition: PartitionIndex, bytes: usize) {
         if let Some(assigned) = self.assigned.get_mut(&(topic.to_owned(), partition)) {
             assigned.wanted_bytes = Some(bytes);
@@ -334,7 +333,6 @@ impl Consumer {
     }
 
     /// Asks for the leaders of the watched topics again.
-    #[doc(hidden)]
     pub fn refresh_metadata(&mut self, now: Time) {
         self.links.refresh_soon(now);
     }
@@ -345,7 +343,6 @@ impl Consumer {
     }
 
     /// Whether a broker's quota holds fetches back.
-    #[doc(hidden)]
     pub fn is_throttled(&self, now: Time) -> bool {
         self.throttles.ends().any(|end| end > now)
     }

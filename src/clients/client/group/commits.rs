@@ -173,7 +173,6 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// The interval is not positive.
-    #[doc(hidden)]
     pub fn set_commit_policy(&mut self, commit: CommitPolicy) -> Result<(), ClientError> {
         let mut config = self.config.clone();
         config.commit = commit;

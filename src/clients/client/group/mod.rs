@@ -156,14 +156,12 @@ impl GroupConsumer {
     }
 
     /// See [`Consumer::with_fencing_check`].
-    #[doc(hidden)]
     #[must_use]
     pub fn with_fencing_check(mut self) -> GroupConsumer {
         self.partitions.fetcher = self.partitions.fetcher.with_fencing_check();
         self
     }
 
-    #[doc(hidden)]
     pub fn routes(&self) -> ClientRoutes {
         self.partitions.fetcher.routes()
     }
@@ -237,7 +235,6 @@ impl GroupConsumer {
     }
 
     /// Moves the next heartbeat, which is how a member learns of a rebalance.
-    #[doc(hidden)]
     pub fn schedule_heartbeat(&mut self, at: Time) {
         self.member.next_heartbeat = at;
     }

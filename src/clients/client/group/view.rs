@@ -101,7 +101,6 @@ impl GroupConsumer {
 
     /// Whether a partition has records that are waiting for their commit. They are returned after it, even if the
     /// position has moved.
-    #[doc(hidden)]
     pub fn has_staged(&self, key: &super::PartitionKey) -> bool {
         self.partitions
             .staged

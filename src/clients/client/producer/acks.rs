@@ -11,7 +11,6 @@ impl Producer {
     ///
     /// # Errors
     /// Idempotence is enabled without acks=all, or disabled for a transactional producer.
-    #[doc(hidden)]
     pub fn set_acks(&mut self, acks: Acks, idempotence: bool) -> Result<(), ClientError> {
         check_idempotence(acks, idempotence)?;
         if self.transactions.is_some() && !idempotence {
@@ -27,7 +26,6 @@ impl Producer {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn is_idempotent(&self) -> bool {
         self.config.idempotence
     }

@@ -33,7 +33,6 @@ pub struct CancelledRecords {
 
 impl Producer {
     /// `None` once the record has a delivery report.
-    #[doc(hidden)]
     pub fn obstacle(&self, id: SendId) -> Option<DeliveryWaitReason> {
         let has_record = |batch: &&ProducerBatch| batch.ids.contains(&id);
         let in_flight = self.sent.values().find_map(|(broker, batches)| {
@@ -73,7 +72,6 @@ impl Producer {
 
     /// The batches that may be in the log, until their report is taken: the number of their records, and of the attempts
     /// that may have stored them.
-    #[doc(hidden)]
     pub fn unsettled_batches(&self) -> impl Iterator<Item = (usize, u32)> {
         let in_flight = self.sent.values().flat_map(|(_, batches)| batches);
         let in_flight =
@@ -97,7 +95,6 @@ impl Producer {
     }
 
     /// Cancels a record together with the rest of its batch. It is not for transactional producers.
-    #[doc(hidden)]
     pub fn cancel(&mut self, now: Time, id: SendId) -> Option<CancelledRecords> {
         if let Some(index) = self.unpartitioned.iter().position(|one| one.id == id) {
             self.buffered_bytes -= record_bytes(&self.unpartitioned.remove(index)?.record);

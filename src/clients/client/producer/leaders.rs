@@ -8,19 +8,16 @@ use super::Producer;
 
 impl Producer {
     /// Sets `request.timeout.ms` for the requests that are not sent yet.
-    #[doc(hidden)]
     pub fn set_request_timeout(&mut self, timeout_ms: i64) {
         self.links.set_request_timeout(timeout_ms);
     }
 
     /// Makes the producer check after a timeout whether the broker was fenced.
-    #[doc(hidden)]
     pub fn enable_fencing_check(&mut self) {
         self.links.checks_fencing = true;
     }
 
     /// Where the producer sends the records of each partition that it has written to.
-    #[doc(hidden)]
     pub fn routes(&self) -> ClientRoutes {
         let mut sent_to = BTreeMap::new();
         for (leader, batches) in self.sent.values() {

@@ -110,7 +110,6 @@ pub struct ProducerRecord {
 
 impl ProducerRecord {
     /// Gives the record a timestamp unless it has one. A caller whose `now` is cluster time passes the wall clock here.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_default_timestamp(mut self, now: WallTime) -> ProducerRecord {
         self.timestamp_ms.get_or_insert(now.as_ms());
@@ -194,7 +193,6 @@ enum ProducerIdState {
 
 impl Producer {
     /// Places the keys of the records that have no partition yet by this hash.
-    #[doc(hidden)]
     pub fn set_key_hash(&mut self, hash: klar_base::ids::KeyHash) {
         self.partitioner.key_hash = hash;
     }
@@ -278,7 +276,6 @@ impl Producer {
     }
 
     /// Takes the next delivery report, and the number of attempts with an unknown outcome that may have stored its records.
-    #[doc(hidden)]
     pub fn poll_delivery_with_uncertainty(&mut self) -> Option<(DeliveryReport, u32)> {
         self.deliveries.pop_front()
     }

@@ -10,7 +10,6 @@ impl Producer {
     /// Queues the records as exactly one batch with one [`DeliveryReport`](super::DeliveryReport). The batch is never
     /// split and never gets another stamp. The caller limits its size, and must not use [`send`](Self::send) on the
     /// same producer.
-    #[doc(hidden)]
     pub fn send_stamped(
         &mut self,
         now: Time,

@@ -87,7 +87,6 @@ impl ShareConsumer {
     }
 
     /// Delivers only the beginning of a longer value, without headers. A caller that shows no more saves their memory.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_value_prefixes(mut self, bytes: usize) -> ShareConsumer {
         self.value_prefix_bytes = Some(bytes);

@@ -13,7 +13,7 @@ pub struct StartFileReport {
     done: Vec<String>,
     failed: Vec<(String, Failure)>,
     pub created: CreatedResources,
-    /// The subjects that were created. [`CreatedResources`] is released and cannot list them.
+    /// The subjects that were created.
     pub subjects: Vec<String>,
     /// The ids of the injection rules that were added, which [`CreatedResources`] cannot list either.
     pub injections: Vec<u64>,

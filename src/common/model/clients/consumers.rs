@@ -48,10 +48,8 @@ pub struct MemberPlan {
 
 /// The session timeout of the members that the window starts. Kafka's 45 s are too long to watch a crashed member's
 /// session expire.
-#[doc(hidden)]
 pub const ADDED_MEMBER_SESSION_TIMEOUT_MS: i32 = 10_000;
 
-#[doc(hidden)]
 impl MemberPlan {
     /// A classic member that reads a topic from its start, and commits each record after processing it.
     pub fn classic(group: &str, topic: &str, assignor: ClassicAssignor) -> MemberPlan {
@@ -207,9 +205,8 @@ pub fn check_client_id_prefix(prefix: &str) -> Result<(), String> {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConsumerSnapshot {
     pub id: u64,
-    /// The number in its name, which no other running consumer of its group has. An older klar does not report it.
+    /// The number in its name, which no other running consumer of its group has. Older recordings do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub number: Option<u32>,
     pub client_id: String,
     /// The user as whom it reads. `None` is klar itself, to which ACLs and quotas do not apply.
@@ -239,19 +236,16 @@ pub struct ConsumerSnapshot {
     pub newest: Arc<Vec<ConsumedRecord>>,
     pub last_error: Option<Failure>,
     #[serde(default)]
-    #[doc(hidden)]
     pub routes: crate::ClientRoutes,
 }
 
 impl ConsumerSnapshot {
     /// What the window calls it: `Consumer 2`.
-    #[doc(hidden)]
     pub fn name(&self) -> String {
         consumer_title(self.number.map_or(self.id, u64::from))
     }
 
     /// The topics that it reads. For a pattern, these are the topics of its partitions.
-    #[doc(hidden)]
     pub fn topics(&self) -> Vec<String> {
         let mut topics = match &self.plan.reads {
             ConsumerMode::Standalone { topic, .. } => vec![topic.clone()],
@@ -267,7 +261,6 @@ impl ConsumerSnapshot {
     }
 
     /// The prefix of its client id, unless that is the default.
-    #[doc(hidden)]
     pub fn client_id_prefix(&self) -> Option<&str> {
         let prefix = self.client_id.strip_suffix(&format!("-{}", self.id));
         prefix.filter(|prefix| *prefix != DEFAULT_CLIENT_ID_PREFIX)
@@ -275,7 +268,6 @@ impl ConsumerSnapshot {
 }
 
 /// What the window calls klar's own consumer with this number: `Consumer 2`.
-#[doc(hidden)]
 pub fn consumer_title(number: u64) -> String {
     format!("Consumer {number}")
 }
@@ -313,7 +305,6 @@ pub struct MembershipSnapshot {
     pub coordinator: Option<BrokerId>,
 }
 
-#[doc(hidden)]
 impl MembershipSnapshot {
     /// The `state` after the member has exceeded `max.poll.interval.ms`. That field was released as text.
     pub const POLL_TIMEOUT_STATE: StaticStr = "away";
@@ -353,7 +344,6 @@ pub struct ConsumedRecord {
 
 impl ConsumerPlan {
     /// When the consumer commits, if it has a group.
-    #[doc(hidden)]
     pub fn commit(&self) -> Option<CommitWhen> {
         match &self.reads {
             ConsumerMode::Group(member) => Some(member.commit),
@@ -388,7 +378,6 @@ impl ConsumerPlan {
 
 impl ConsumerState {
     /// Whether the consumer has neither ended nor begun to leave.
-    #[doc(hidden)]
     pub fn is_staying(self) -> bool {
         matches!(self, ConsumerState::Running | ConsumerState::Paused)
     }
@@ -404,7 +393,6 @@ impl ConsumerState {
 
 impl crate::ClusterSnapshot {
     /// Whether a program other than klar is a member of the group, or was the last to fetch for it in some partition.
-    #[doc(hidden)]
     pub fn is_used_by_application(&self, group: &str) -> bool {
         // A consumer learns its member id later than the coordinator, and its member may outlast its place in the snapshot.
         let is_own = |client_id: &str| {

@@ -82,16 +82,13 @@ pub struct PartitionDeliveries {
     pub last_move: Option<(Time, SeekDirection)>,
     /// Whether the committed offset has ever gone back, so that records beyond it may have been committed before.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_moved_back: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub compacted_fetches: Option<CompactedFetches>,
 }
 
 /// The offsets that a group was sent only in responses from which compaction had removed records.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct CompactedFetches {
     /// The time of the first such response.
     pub since: Time,

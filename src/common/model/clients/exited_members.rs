@@ -6,11 +6,9 @@ use serde::{Deserialize, Serialize};
 use crate::{ClientProcess, ClusterSnapshot, Command};
 
 /// klar's own broker configuration, which removes a member as soon as its local process has exited.
-#[doc(hidden)]
 pub const REMOVE_EXITED_MEMBERS: &str = "klar.remove.exited.members";
 
 /// A member that is still in its group, although the local process behind its connection has exited.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitedMember {
     pub group: String,
@@ -21,7 +19,6 @@ pub struct ExitedMember {
 }
 
 /// Removes a member from a consumer group of either protocol. If it still runs, it joins again.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RemoveMemberRequest {
@@ -30,7 +27,6 @@ pub struct RemoveMemberRequest {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn remove_member(group: &str, member: &str) -> Command {
         Command::RemoveMember(RemoveMemberRequest {
             group: group.to_owned(),
@@ -39,12 +35,10 @@ impl Command {
     }
 
     /// Sets [`REMOVE_EXITED_MEMBERS`]. `None` returns to the value that the brokers were started with.
-    #[doc(hidden)]
     pub fn set_remove_exited_members(is_on: Option<bool>) -> Command {
         Command::set_broker_flag(REMOVE_EXITED_MEMBERS, is_on)
     }
 
-    #[doc(hidden)]
     pub fn set_broker_flag(name: &str, is_on: Option<bool>) -> Command {
         let value = is_on.map(|is_on| is_on.to_string());
         Command::AlterBrokers {
@@ -54,19 +48,16 @@ impl Command {
 }
 
 impl ClusterSnapshot {
-    #[doc(hidden)]
     pub fn exited_member(&self, group: &str, member: &str) -> Option<&ExitedMember> {
         let mut exited = self.exited_members.iter();
         exited.find(|exited| exited.group == group && exited.member == member)
     }
 
-    #[doc(hidden)]
     pub fn removes_exited_members(&self) -> bool {
         self.has_broker_flag(REMOVE_EXITED_MEMBERS)
     }
 
     /// Whether a boolean broker configuration is on. A broker that is down may have an older value.
-    #[doc(hidden)]
     pub fn has_broker_flag(&self, flag: &str) -> bool {
         let running =
             (self.brokers.iter()).filter(|broker| broker.state == crate::BrokerState::Running);

@@ -170,7 +170,6 @@ impl GroupReset {
 }
 
 impl ClusterSnapshot {
-    #[doc(hidden)]
     pub fn group_reset(&self, group: &str) -> Option<&GroupReset> {
         let mut resets = self.group_resets.iter().map(AsRef::as_ref);
         resets.find(|reset| reset.group == group)

@@ -21,7 +21,6 @@ pub enum GroupType {
 }
 
 /// The state of a group of any type. Snapshots, events and the protocol hold its name.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum GroupState {
     #[default]
@@ -109,13 +108,11 @@ pub struct GroupSnapshot {
     /// What open transactions will commit for it.
     #[serde(default)]
     pub pending: Vec<crate::PendingOffset>,
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<AwaitedMember>,
 }
 
 /// A member that the current rebalance waits for. It is removed at the earlier of its deadlines.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AwaitedMember {
     pub id: String,
@@ -217,7 +214,6 @@ impl<'a> GroupLag<'a> {
     ///
     /// An offset is beyond the end only if the leader's log is known to end before it. The high watermark does not show
     /// that: a new leader begins with an older one, which stands still while too few replicas are in sync.
-    #[doc(hidden)]
     pub fn new(
         topic: &'a str,
         partition: &PartitionSnapshot,
@@ -245,13 +241,11 @@ impl<'a> GroupLag<'a> {
     }
 
     /// The offsets that the group has yet to read. `None` without a committed offset.
-    #[doc(hidden)]
     pub fn unread_offsets(&self) -> Option<Range<Offset>> {
         Some(self.committed?.max(self.log_start)..self.end)
     }
 
     /// The offsets after the committed one that were deleted. `None` without a committed offset.
-    #[doc(hidden)]
     pub fn deleted_offsets(&self) -> Option<Range<Offset>> {
         Some(self.committed?..self.log_start.min(self.end))
     }
@@ -268,18 +262,15 @@ impl<'a> GroupLag<'a> {
 }
 
 impl GroupSnapshot {
-    #[doc(hidden)]
     pub fn typed_state(&self) -> GroupState {
         GroupState::from_name(&self.state)
     }
 
-    #[doc(hidden)]
     pub fn is_stable(&self) -> bool {
         self.typed_state() == GroupState::Stable
     }
 
     /// Whether they differ at most in when their offsets were committed. An idle consumer may commit the same ones again.
-    #[doc(hidden)]
     pub fn equals_besides_commit_times(&self, other: &GroupSnapshot) -> bool {
         let mut aligned = self.clone();
         for (offset, other) in aligned.offsets.iter_mut().zip(&other.offsets) {
@@ -304,7 +295,6 @@ impl GroupSnapshot {
 
     /// Whether its members read other topics, and not this one. Offsets outlive a subscription, so they name a group's
     /// topics only while no member does.
-    #[doc(hidden)]
     pub fn reads_only_other_topics(&self, topic: &str) -> bool {
         let topics = self.members.iter().flat_map(|member| {
             let owned = member.owned().map(|owned| &owned.topic);
@@ -335,7 +325,6 @@ impl GroupSnapshot {
     /// The coordinator and the leader report at different moments, so a commit can be newer than the high watermark.
     /// Where the deliveries show that, the log is taken to reach the committed offset. The survey of a remote cluster
     /// holds such a commit back until it has read the high watermark again.
-    #[doc(hidden)]
     pub fn lag_in<'a>(
         &self,
         snapshot: &ClusterSnapshot,

@@ -75,7 +75,7 @@ pub struct OddRecord {
 pub struct RememberedProblem {
     /// It has no label facts. [`Self::restored`] adds them.
     pub problem: DiagnosedProblem,
-    /// `None` from an older klar.
+    /// `None` in older recordings.
     #[serde(default)]
     pub label_facts: Option<LabelFacts>,
     pub steps: Vec<RememberedStep>,
@@ -97,7 +97,7 @@ pub struct RememberedStep {
     pub step: String,
     pub is_blocked: bool,
     pub label: String,
-    /// `None` from an older klar.
+    /// `None` in older recordings.
     pub label_says_blocked: Option<bool>,
     pub title: String,
     pub since: Option<Time>,

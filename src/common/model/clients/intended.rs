@@ -24,7 +24,6 @@ pub struct SetIntendedRequest {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn set_intended(id: &str, title: &str, is_intended: bool) -> Command {
         Command::SetIntended(SetIntendedRequest {
             id: id.to_owned(),

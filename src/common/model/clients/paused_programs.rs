@@ -6,15 +6,12 @@ use serde::{Deserialize, Serialize};
 use crate::{ClientRun, ClusterSnapshot, Command, RunId};
 
 /// klar's own broker configuration, which holds the timeouts of a local process while that is silent.
-#[doc(hidden)]
 pub const WAIT_FOR_PAUSED_PROGRAMS: &str = "klar.wait.for.paused.programs";
 
 /// The longest silence during which timeouts are held.
-#[doc(hidden)]
 pub const MAX_PAUSE_WAIT_MS: i64 = 3_600_000;
 
 /// A member of a consumer group, whose session a connection keeps alive.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MemberSession {
     pub group: String,
@@ -22,7 +19,6 @@ pub struct MemberSession {
 }
 
 /// A time in which a running process sent nothing, although it owed a heartbeat or the end of a transaction.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunSilence {
@@ -39,7 +35,6 @@ pub struct RunSilence {
     pub is_producer_only: bool,
 }
 
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PauseWait {
@@ -54,7 +49,6 @@ pub enum PauseWait {
 }
 
 /// The timeouts that begin anew, as if their client had just sent a request. This is an input of the brokers.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HeldTimeouts {
     /// Their session and rebalance timeouts.
@@ -65,14 +59,12 @@ pub struct HeldTimeouts {
 }
 
 /// Lets the timeouts of a paused program run again, until its next pause.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StopWaitingRequest {
     pub run: RunId,
 }
 
-#[doc(hidden)]
 impl Command {
     pub fn stop_waiting(run: RunId) -> Command {
         Command::StopWaiting(StopWaitingRequest { run })
@@ -96,7 +88,6 @@ impl ClientRun {
     }
 }
 
-#[doc(hidden)]
 impl ClusterSnapshot {
     pub fn waits_for_paused_programs(&self) -> bool {
         self.has_broker_flag(WAIT_FOR_PAUSED_PROGRAMS)

@@ -138,13 +138,11 @@ pub enum ProblemLink {
     /// A failed broker that has a replica of an affected partition.
     FailedBroker(BrokerId),
     /// A member that holds up its group, and can be removed.
-    #[doc(hidden)]
     Member {
         group: String,
         member: String,
     },
     /// A run that may be paused, and can be waited for.
-    #[doc(hidden)]
     PausedRun(crate::RunId),
 }
 

@@ -32,7 +32,6 @@ pub enum ProducerRequest {
 
 impl Acks {
     /// The value as Kafka spells it.
-    #[doc(hidden)]
     pub const fn name(self) -> &'static str {
         match self {
             Acks::None => "0",
@@ -62,8 +61,7 @@ impl ProducerSnapshot {
         producer_client_id(self.id)
     }
 
-    /// What became of its records. An older klar does not report whether a failed record may be in the log.
-    #[doc(hidden)]
+    /// What became of its records. Older recordings do not say whether a failed record may be in the log.
     pub fn write_counts(&self) -> WriteCounts {
         self.writes.unwrap_or_else(|| {
             let mut counts = WriteCounts::of(WriteOutcome::Written, self.acked);
@@ -85,7 +83,6 @@ pub struct ProducerSnapshot {
     pub running: bool,
     /// A paused producer still counts as running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub is_paused: bool,
     pub sent: u64,
     pub acked: u64,
@@ -99,13 +96,10 @@ pub struct ProducerSnapshot {
     pub transactional: Option<crate::TransactionalSnapshot>,
     /// Set if the producer encodes its records with registered schemas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub subjects: Option<crate::RecordSubjects>,
     #[serde(default)]
-    #[doc(hidden)]
     pub routes: crate::ClientRoutes,
-    /// An older klar does not report it.
+    /// Older recordings do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub writes: Option<WriteCounts>,
 }

@@ -87,13 +87,11 @@ impl RequestRefusal {
     }
 
     /// Whether the leader appended the records, and then waited for its followers in vain.
-    #[doc(hidden)]
     pub fn is_replication_timeout(&self) -> bool {
         self.injected_by.is_none() && self.api == "Produce" && self.error == "REQUEST_TIMED_OUT"
     }
 
     /// Whether the broker's files are the cause. Only a corrupt batch that a client sends is the client's fault.
-    #[doc(hidden)]
     pub fn is_storage_error(&self) -> bool {
         let is_damage = self.error == "CORRUPT_MESSAGE" && !self.is_write();
         self.injected_by.is_none() && (is_damage || self.error == "KAFKA_STORAGE_ERROR")
@@ -125,7 +123,6 @@ impl RequestRefusal {
     }
 
     /// Whether it is a member's commit that a rebalance has overtaken.
-    #[doc(hidden)]
     pub fn is_commit_in_rebalance(&self) -> bool {
         self.is_commit()
             && self.injected_by.is_none()

@@ -84,7 +84,6 @@ impl PartitionRoute {
 
 impl Command {
     /// Wraps the command in [`Command::WithRequestTimeout`], if there is a timeout.
-    #[doc(hidden)]
     pub fn with_request_timeout(self, timeout_ms: Option<i64>) -> Command {
         match timeout_ms {
             Some(timeout_ms) => Command::WithRequestTimeout {

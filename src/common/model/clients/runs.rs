@@ -155,7 +155,6 @@ enum ClientOrigin<'a> {
 /// Identifies a connection, although a restarted broker gives its ids out again.
 pub type ConnectionKey = (BrokerId, ConnectionId, Time);
 
-#[doc(hidden)]
 impl ConnectionSnapshot {
     pub fn key(&self) -> ConnectionKey {
         (self.broker, self.id, self.since)
@@ -191,7 +190,6 @@ impl ConnectionSnapshot {
     }
 }
 
-#[doc(hidden)]
 impl ClusterSnapshot {
     pub fn run(&self, id: RunId) -> Option<&ClientRun> {
         let index = self.runs.binary_search_by_key(&id, |run| run.id).ok()?;

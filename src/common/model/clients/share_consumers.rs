@@ -120,7 +120,6 @@ pub struct ShareConsumerPlan {
 
 impl ShareConsumerPlan {
     /// Checks the plan, and says what is wrong with it.
-    #[doc(hidden)]
     pub fn check(&self) -> Result<(), String> {
         if self.group.is_empty() {
             Err("a share consumer needs a group".to_owned())
@@ -158,9 +157,8 @@ impl Default for ShareConsumerPlan {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShareConsumerSnapshot {
     pub id: u64,
-    /// The number in its name, which no other running consumer of its group has. An older klar does not report it.
+    /// The number in its name, which no other running consumer of its group has. Older recordings do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub number: Option<u32>,
     pub client_id: String,
     /// The user as whom it reads. `None` is klar itself, to which ACLs and quotas do not apply.
@@ -185,7 +183,6 @@ pub struct ShareConsumerSnapshot {
 
 impl ShareConsumerSnapshot {
     /// What the window calls it: `Consumer 2`.
-    #[doc(hidden)]
     pub fn name(&self) -> String {
         consumer_title(self.number.map_or(self.id, u64::from))
     }
@@ -201,7 +198,6 @@ pub struct HeldRecord {
 
 impl ClusterSnapshot {
     /// Finds klar's own consumer behind a member of a share group.
-    #[doc(hidden)]
     pub fn own_share_member(&self, group: &str, member: &str) -> Option<&ShareConsumerSnapshot> {
         let mut consumers = self.share_consumers.iter().rev();
         consumers.find(|one| one.plan.group == group && one.member_id == member)

@@ -202,7 +202,6 @@ pub struct ShareMemberActivity {
     /// When it last acquired or acknowledged a record. An empty fetch does not count.
     pub last_active: Time,
     /// When it last accepted or rejected a record.
-    #[doc(hidden)]
     #[serde(default)]
     pub last_finished: Option<Time>,
 }
@@ -305,7 +304,6 @@ impl ShareGroupSnapshot {
 }
 
 impl ClusterSnapshot {
-    #[doc(hidden)]
     pub fn share_group(&self, name: &str) -> Option<&Arc<ShareGroupSnapshot>> {
         let groups = &self.share_groups;
         let found = groups.binary_search_by(|one| one.group.as_str().cmp(name));

@@ -111,7 +111,6 @@ pub struct OpenTransaction {
 }
 
 impl OpenTransaction {
-    #[doc(hidden)]
     pub fn last_written_at(&self) -> WallTime {
         WallTime(self.last_written.0)
     }

@@ -42,7 +42,6 @@ pub struct CancelSendRequest {
 
 impl Command {
     /// The command without the wrappers that choose its user, hash and schemas.
-    #[doc(hidden)]
     pub fn innermost(&self) -> &Command {
         match self {
             Command::WithKeyHash(request) => request.records.innermost(),
@@ -53,7 +52,6 @@ impl Command {
     }
 
     /// The record of a command that sends a single one outside a transaction.
-    #[doc(hidden)]
     pub fn single_record(&self) -> Option<&ProduceOne> {
         match self.innermost() {
             Command::Produce(record) => Some(record),
@@ -64,7 +62,6 @@ impl Command {
 
 impl ProduceOne {
     /// A hash of the topic, key, value and headers, before a schema encodes them.
-    #[doc(hidden)]
     pub fn fingerprint(&self) -> u32 {
         let headers = self.headers.iter();
         let headers = headers.flat_map(|(name, value)| [Some(&name[..]), value.as_deref()]);

@@ -22,7 +22,6 @@ pub struct ListenerSnapshot {
     /// By broker.
     pub ports: Vec<ListenerPort>,
     #[serde(default)]
-    #[doc(hidden)]
     pub security: crate::ListenerRequirements,
 }
 

@@ -50,7 +50,6 @@ pub struct UnreadDeletion {
     pub written: Time,
 }
 
-#[doc(hidden)]
 impl ClusterSnapshot {
     /// The microseconds between two moments, without those in which the machine slept.
     pub fn awake_us(&self, from: Time, to: Time) -> u64 {

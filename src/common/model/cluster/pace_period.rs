@@ -24,7 +24,6 @@ pub struct PaceSnapshot {
     /// The held messages between brokers, in the order in which steps would release them.
     pub held: Vec<HeldMessage>,
     /// The latest periods before the present speed, oldest first.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<PacePeriod>,
 }

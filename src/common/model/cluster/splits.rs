@@ -35,7 +35,6 @@ pub enum BrokerAction {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn on_brokers(brokers: Vec<BrokerId>, action: BrokerAction) -> Command {
         Command::Brokers(BrokersRequest { brokers, action })
     }
@@ -74,7 +73,6 @@ pub fn broker_subject(brokers: &[BrokerId]) -> String {
     }
 }
 
-#[doc(hidden)]
 impl ClusterSnapshot {
     pub fn rack_of(&self, id: BrokerId) -> Option<&str> {
         let mut remote = self.remote.iter().flat_map(|remote| &remote.brokers);

@@ -11,13 +11,11 @@ const MAX_DRIFT_US: u64 = 5_000_000;
 
 impl ClusterSnapshot {
     /// The snapshot's time on the wall clock, which is the one to compare with timestamps.
-    #[doc(hidden)]
     pub fn wall_time(&self) -> WallTime {
         self.pace.wall_offset().wall_time(self.time)
     }
 
     /// The cluster time at which the wall clock showed `wall`, with the slowdowns and pauses since then.
-    #[doc(hidden)]
     pub fn cluster_time_at(&self, wall: WallTime) -> Time {
         let present = self.present_period();
         let period = self
@@ -33,7 +31,6 @@ impl ClusterSnapshot {
 
     /// What the wall clock showed at a cluster time, which is the date to print for it. All of a pause has one cluster
     /// time, and that gives the pause's start.
-    #[doc(hidden)]
     pub fn wall_time_at(&self, time: Time) -> WallTime {
         let (earlier, present) = (&self.pace.earlier, self.present_period());
         let index = earlier.partition_point(|period| period.ended < time);
@@ -60,7 +57,6 @@ impl ClusterSnapshot {
 
     /// The date of a time in a group or a transaction. A coordinator knows no pause before its own start, and loads all
     /// older timestamps with the offset that it started with. This gives the stored timestamp back.
-    #[doc(hidden)]
     pub fn coordinator_wall_time(&self, coordinator: BrokerId, time: Time) -> WallTime {
         let started_later = self
             .broker(coordinator)
@@ -86,7 +82,6 @@ fn wall_end(period: &PacePeriod) -> WallTime {
 
 impl PaceSnapshot {
     /// Full speed, at this distance from the wall clock.
-    #[doc(hidden)]
     pub fn with_wall_offset(offset: WallOffset) -> PaceSnapshot {
         PaceSnapshot {
             behind_ms: offset.as_ms().max(0).unsigned_abs(),
@@ -95,7 +90,6 @@ impl PaceSnapshot {
         }
     }
 
-    #[doc(hidden)]
     pub fn wall_offset(&self) -> WallOffset {
         let behind_ms = 0_i64.saturating_add_unsigned(self.behind_ms);
         WallOffset::from_ms(behind_ms.saturating_sub_unsigned(self.ahead_ms))

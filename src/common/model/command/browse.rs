@@ -35,7 +35,6 @@ pub struct BrowseQuery {
 }
 
 impl BrowseQuery {
-    #[doc(hidden)]
     pub fn differs_only_in_start(&self, other: &BrowseQuery) -> bool {
         let mut moved = self.clone();
         moved.from = other.from;
@@ -43,7 +42,6 @@ impl BrowseQuery {
     }
 
     /// Whether the search for `next` takes over this one's rows, because only Live was switched on or off.
-    #[doc(hidden)]
     pub fn is_live_switch(&self, next: &BrowseQuery) -> bool {
         let is_switch = match self.from {
             BrowseFrom::LiveTail => next.from == BrowseFrom::Newest,

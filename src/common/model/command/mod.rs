@@ -48,7 +48,6 @@ pub enum Command {
         name: String,
     },
     /// Ends the undo time of a deletion. Without one it does nothing, because the name may belong to a new topic by now.
-    #[doc(hidden)]
     CompleteDeletion {
         name: String,
     },
@@ -56,7 +55,6 @@ pub enum Command {
     EmptyTopic {
         name: String,
     },
-    #[doc(hidden)]
     EmptyPartition(EmptyPartitionRequest),
     /// Enforces `retention.ms` and `retention.bytes` now instead of at the next check
     /// (`log.retention.check.interval.ms`), for one topic or for all.
@@ -83,7 +81,6 @@ pub enum Command {
     StopProducer {
         id: u64,
     },
-    #[doc(hidden)]
     StartConsumers(Box<StartConsumersRequest>),
     /// Stops a consumer from polling records. A group member stays in its group.
     PauseConsumer {
@@ -100,9 +97,7 @@ pub enum Command {
     StopConsumer {
         id: u64,
     },
-    #[doc(hidden)]
     Search(Box<SearchRequest>),
-    #[doc(hidden)]
     ControlSearch(ControlSearchRequest),
     /// Kills a broker like `kill -9`: its thread ends, its connections are reset and nothing is flushed.
     KillBroker {
@@ -209,7 +204,6 @@ pub enum Command {
     },
     /// Sets the committed offsets of a group that may have members; [`Offset::NONE`] deletes one. It completes once they
     /// are written or the wait has begun. `ClusterSnapshot::group_reset` reports the rest.
-    #[doc(hidden)]
     ResetGroup {
         group: String,
         offsets: Vec<(String, PartitionIndex, Offset)>,
@@ -219,7 +213,6 @@ pub enum Command {
         relative: Vec<super::RelativeMove>,
     },
     /// Cancels a reset that waits for its group to stop, or forgets one that was applied.
-    #[doc(hidden)]
     DismissGroupReset {
         group: String,
     },
@@ -263,7 +256,6 @@ pub enum Command {
     /// Writes the records of a file to a topic. Completes when all are acknowledged; [`super::TransferSnapshot`]
     /// reports the progress.
     ImportRecords(ImportPlan),
-    #[doc(hidden)]
     Export(Box<ExportRequest>),
     CancelTransfer {
         id: u64,
@@ -304,38 +296,29 @@ pub enum Command {
         minutes: u32,
     },
     /// Chooses how searches and the focused record decode a topic's keys and values.
-    #[doc(hidden)]
     SetTopicFormats {
         topic: String,
         formats: TopicFormats,
     },
     /// Labels the records in the focused lanes of these topics, and of no others, from now on.
-    #[doc(hidden)]
     LabelRecords {
         topics: Vec<super::LabelRequest>,
     },
     /// Opens, changes or closes the sender's Activity list.
-    #[doc(hidden)]
     Activity(Box<super::ActivityRequest>),
     /// Writes records of a topic to the origins in their dead-letter headers, or to one topic. It runs as a transfer.
-    #[doc(hidden)]
     Resend(Box<super::ResendRequest>),
     /// Reads a topic's newest keys, and infers the hash that placed them.
-    #[doc(hidden)]
     SamplePlacement(super::PlacementSampleRequest),
     /// Shows how a sample of a topic would spread with another partitioning. Reading the sample runs as a transfer.
-    #[doc(hidden)]
     PreviewPartitioning(Box<super::PartitioningRequest>),
     /// Runs a command that produces or imports records, and encodes their keys or places them by another hash than murmur2.
-    #[doc(hidden)]
     WithKeyHash(Box<super::KeyHashRequest>),
     /// Runs a command that produces or imports records, and encodes their JSON keys or values with registered schemas.
-    #[doc(hidden)]
     Encode {
         subjects: RecordSubjects,
         records: Box<Command>,
     },
-    #[doc(hidden)]
     Registry(RegistryCommand),
     /// Adds a rule that makes selected requests fail. It applies to every request that arrives after the outcome.
     Inject(Box<InjectionRule>),
@@ -343,43 +326,30 @@ pub enum Command {
     RemoveInjection {
         id: Option<u64>,
     },
-    #[doc(hidden)]
     Traffic(TrafficCommand),
-    #[doc(hidden)]
     Security(Box<SecurityCommand>),
-    #[doc(hidden)]
     Share(Box<ShareCommand>),
     /// Runs a command that produces records or starts consumers as `User:NAME`, to whom ACLs and quotas apply. It needs
     /// no password, because klar's own clients may do everything anyway.
-    #[doc(hidden)]
     AsUser {
         user: String,
         run: Box<Command>,
     },
     /// Runs a command that starts a producer, and sets its `request.timeout.ms`. For consumers, the request has a field.
-    #[doc(hidden)]
     WithRequestTimeout {
         timeout_ms: i64,
         run: Box<Command>,
     },
-    #[doc(hidden)]
     Brokers(super::BrokersRequest),
     /// Gives up a record of [`Command::Produce`] that is still waiting.
-    #[doc(hidden)]
     CancelSend(super::CancelSendRequest),
-    #[doc(hidden)]
     Consumer(super::ConsumerRequest),
-    #[doc(hidden)]
     Producer(super::ProducerRequest),
-    #[doc(hidden)]
     SetIntended(super::SetIntendedRequest),
-    #[doc(hidden)]
     RemoveMember(super::RemoveMemberRequest),
-    #[doc(hidden)]
     StopWaiting(super::StopWaitingRequest),
     /// Replaces `--racks` by a list such as `a,b,c` for brokers that start from now on; `None` ends that. A running
     /// broker keeps its rack until it is restarted, as in Kafka. Nothing is stored.
-    #[doc(hidden)]
     SetRacks {
         racks: Option<String>,
     },
@@ -388,13 +358,11 @@ pub enum Command {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn share(command: ShareCommand) -> Command {
         Command::Share(Box::new(command))
     }
 
     /// Wraps the command in [`Command::AsUser`], if there is a user.
-    #[doc(hidden)]
     pub fn with_user(self, user: Option<&str>) -> Command {
         match user {
             Some(user) => Command::AsUser {
@@ -496,7 +464,6 @@ pub struct ProducerPlan {
 
 impl ProducerPlan {
     /// The name of a producer that the user has not named.
-    #[doc(hidden)]
     pub fn default_name(topic: &str) -> String {
         format!("{topic}-gen")
     }
@@ -512,7 +479,6 @@ pub struct CommandOutcome {
     pub result: Result<CommandSuccess, Failure>,
     /// What a failed command has written. [`Failure`] is released, and cannot gain a field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub failed_writes: Option<super::FailedWrites>,
 }
 
@@ -535,39 +501,30 @@ pub struct CommandSuccess {
     pub text: Option<String>,
     /// The schema that was found or registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub schema: Option<Arc<ResolvedSchema>>,
     /// The id of the rule that [`Command::Inject`] added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub injection: Option<u64>,
     /// The result of [`Command::Resend`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub resend: Option<Arc<super::ResendPreview>>,
     /// The result of [`Command::SamplePlacement`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub key_placement: Option<Arc<super::KeyPlacement>>,
     /// The result of [`Command::PreviewPartitioning`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub partitioning: Option<Arc<super::PartitioningPreview>>,
     /// The result of [`TrafficCommand::Read`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub traffic: Option<Arc<TrafficPage>>,
     /// What an export has left out. The sentence says it too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub left_out: Vec<super::ReadOmission>,
     /// The times of an import that are implausible, or whose zone was assumed. The sentence does not have them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub time_warnings: Vec<String>,
     /// What became of the records of a command that writes some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub writes: Option<Box<super::WriteCounts>>,
 }
 
@@ -581,7 +538,6 @@ pub struct Failure {
 }
 
 impl Failure {
-    #[doc(hidden)]
     pub fn new(
         name: impl Into<String>,
         what: impl Into<String>,

@@ -20,7 +20,6 @@ pub struct EmptyPartitionRequest {
 
 impl Command {
     /// The command that empties one partition of a topic, or else all of them.
-    #[doc(hidden)]
     pub fn empty(topic: &str, only: Option<PartitionIndex>) -> Command {
         let topic = topic.to_owned();
         match only {
@@ -80,7 +79,6 @@ impl StartConsumersRequest {
     }
 
     /// Like [`Self::from_consumer`], for members that run beside it.
-    #[doc(hidden)]
     pub fn beside(consumer: &ConsumerSnapshot, members: u32) -> StartConsumersRequest {
         let mut request = StartConsumersRequest::from_consumer(consumer, members);
         // With the same static name, a new member would fence the existing one.

@@ -30,19 +30,16 @@ pub enum CommandProperty {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn effect(&self) -> CommandEffect {
         row(self).0
     }
 
-    #[doc(hidden)]
     pub fn is(&self, property: CommandProperty) -> bool {
         row(self).1.contains(&property)
     }
 
     /// This is not generic, so the deserializers of all commands are compiled here. Every later crate that reads a command
     /// from JSON reuses them.
-    #[doc(hidden)]
     pub fn from_json(json: serde_json::Value) -> serde_json::Result<Command> {
         serde_json::from_value(json)
     }

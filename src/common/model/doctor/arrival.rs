@@ -26,7 +26,6 @@ const MAX_RECONNECT_PAUSE_MS: i64 = 30_000;
 /// This many closed connections count as a long wait, because the broker may have forgotten the earlier ones.
 const MANY_ATTEMPTS: usize = 8;
 
-#[doc(hidden)]
 impl ConnectionSnapshot {
     /// Whether it got a response to anything other than a bootstrap request.
     pub fn did_real_work(&self) -> bool {

@@ -7,7 +7,6 @@ use klar_base::event_cause::{EventCause, MemberRemoval};
 
 use super::EventKind;
 
-#[doc(hidden)]
 impl EventKind {
     /// `None` for a cause that is only shown.
     pub fn typed_cause(&self) -> Option<EventCause> {

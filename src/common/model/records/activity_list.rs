@@ -168,14 +168,12 @@ pub struct ActivityList {
 
 impl TopicSnapshot {
     /// False for Kafka's internal topics and for that of the schema registry.
-    #[doc(hidden)]
     pub fn is_of_applications(&self) -> bool {
         !self.internal && self.name != SCHEMAS_TOPIC
     }
 }
 
 impl ClusterSnapshot {
-    #[doc(hidden)]
     pub fn own_activity(&self) -> Option<&Arc<ActivityList>> {
         self.activity.get(&OWN_WINDOW)
     }

@@ -42,19 +42,16 @@ pub struct RecordAddress {
 }
 
 /// A position's long form: `orders-1@68`. It has no separators, so it can be pasted.
-#[doc(hidden)]
 pub fn long_position(topic: &str, partition: PartitionIndex, offset: Offset) -> String {
     format!("{topic}-{partition}@{offset}")
 }
 
 /// A position's short form, for where the topic is known: `1:68`.
-#[doc(hidden)]
 pub fn short_position(partition: PartitionIndex, offset: Offset) -> String {
     format!("{partition}:{offset}")
 }
 
 impl RecordAddress {
-    #[doc(hidden)]
     pub fn absent(&self, why: impl Into<String>) -> RecordLookup {
         RecordLookup::Absent {
             partition: self.partition,
@@ -64,7 +61,6 @@ impl RecordAddress {
     }
 
     /// Returns the lookup result if the focused offset is outside the log's range.
-    #[doc(hidden)]
     pub fn out_of_range(&self, Range { start, end }: Range<Offset>) -> Option<RecordLookup> {
         let why = if self.offset < start {
             format!("The log starts at offset {start}. Earlier records were deleted.")
@@ -141,7 +137,6 @@ pub struct RecordPreview {
 
 impl RecordPreview {
     /// Takes the key and the value each as its first bytes and its whole length.
-    #[doc(hidden)]
     pub fn new(timestamp_ms: i64, key: (&[u8], u32), value: (&[u8], u32)) -> RecordPreview {
         let start = |bytes: &[u8], limit: usize| bytes[..bytes.len().min(limit)].to_vec();
         RecordPreview {
@@ -308,19 +303,15 @@ pub struct BrowseSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_partitions: Vec<(String, PartitionIndex)>,
     #[serde(default, skip_serializing_if = "crate::RecordSelection::is_all")]
-    #[doc(hidden)]
     pub selection: crate::RecordSelection,
     /// Sentences about what the selection has left out: because of a limit, or for lack of a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub left_out: Option<String>,
     /// Whether a limit of the selection was hit, so that even a complete search lacks something.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub is_over_limit: bool,
     /// The rows that are known to belong to aborted transactions, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub aborted: Vec<(PartitionIndex, Offset)>,
 }
 
@@ -354,35 +345,28 @@ pub struct BrowseRow {
     pub topic: Option<Arc<str>>,
     /// The decoded key and value. A search in raw bytes does not decode them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub decoded: Option<crate::DecodedRecord>,
     /// Only listed records and the versions of a key have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub whole: Option<Arc<crate::WholeRecord>>,
     /// The names and values that [`event_headers`] keeps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub event_headers: Vec<(String, String)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub dead_letter: Option<Box<crate::DeadLetterSummary>>,
     /// Set if the record has no value, and its headers say that it is a framework's reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub empty_reply: Option<String>,
 }
 
 impl BrowseRow {
     /// What stands in the place of a missing value.
-    #[doc(hidden)]
     pub fn null_value_text(&self) -> &str {
         self.empty_reply.as_deref().unwrap_or("∅ tombstone")
     }
 }
 
 /// The headers that describe a CloudEvent in binary mode, each cut at [`ROW_BYTES`].
-#[doc(hidden)]
 pub fn event_headers<'a>(
     headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
 ) -> Vec<(String, String)> {

@@ -54,7 +54,6 @@ pub enum FieldValue {
 
 impl FieldTree {
     /// The index of the payload, if this is the envelope of Kafka Connect's `JsonConverter`.
-    #[doc(hidden)]
     pub fn connect_payload(&self) -> Option<usize> {
         if self.nodes.first()?.value != (FieldValue::Object { len: 2 }) {
             return None;

@@ -176,7 +176,6 @@ pub struct TopicFormats {
 }
 
 impl TopicFormats {
-    #[doc(hidden)]
     pub fn new(key: FormatChoice, value: FormatChoice) -> TopicFormats {
         TopicFormats {
             key: key.into(),
@@ -184,7 +183,6 @@ impl TopicFormats {
         }
     }
 
-    #[doc(hidden)]
     pub fn of(&self, part: RecordPart) -> FormatChoice {
         match part {
             RecordPart::Key => self.key.clone().into(),

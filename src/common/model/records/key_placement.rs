@@ -23,9 +23,8 @@ pub struct PlacementSampleRequest {
     /// Asks for [`KeyPlacement::values`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values: Option<Box<ValueSampleRequest>>,
-    /// Reads only a few records, which are too few for the hash. An older klar ignores this.
+    /// Reads only a few records, which are too few for the hash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub is_brief: bool,
 }
 
@@ -46,7 +45,6 @@ impl PlacementSampleRequest {
 pub struct KeyHashRequest {
     pub hash: KeyHash,
     pub records: Command,
-    /// An older klar ignores this, but it does not return the [`StoredKeys`] that it takes either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encoding: Option<KeyEncoding>,
     /// Encodes typed values like these.
@@ -78,26 +76,22 @@ pub struct StoredKeys {
 }
 
 impl Command {
-    #[doc(hidden)]
     pub fn sample_placement(topic: &str) -> Command {
         Command::SamplePlacement(PlacementSampleRequest::new(topic, None))
     }
 
     /// Like [`Command::sample_placement`], but the result also has the keys themselves.
-    #[doc(hidden)]
     pub fn sample_keys(topic: &str, format: FormatChoice) -> Command {
         Command::SamplePlacement(PlacementSampleRequest::new(topic, Some(format)))
     }
 
     /// Makes a command that produces or imports records place their keys by this hash.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_key_hash(self, hash: KeyHash) -> Command {
         self.with_keys(hash, None)
     }
 
     /// Like [`Command::with_key_hash`], but the keys may be encoded before they are hashed.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_keys(self, hash: KeyHash, encoding: Option<KeyEncoding>) -> Command {
         if hash == KeyHash::Murmur2 && encoding.is_none() {

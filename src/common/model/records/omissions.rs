@@ -95,7 +95,6 @@ impl ReadOmission {
 
 impl CommandSuccess {
     /// Lists the omissions, and appends their sentences for those who read only the text.
-    #[doc(hidden)]
     pub fn with_omissions(mut self, left_out: Vec<ReadOmission>) -> CommandSuccess {
         for omission in &left_out {
             self.sentence += &format!(" {}", omission.sentence);

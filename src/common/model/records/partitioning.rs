@@ -133,7 +133,6 @@ pub struct PartitioningSentences {
 
 impl ClusterSnapshot {
     /// The progress of the sample with this token, while it is being read.
-    #[doc(hidden)]
     pub fn preview_transfer(&self, token: u64) -> Option<&TransferSnapshot> {
         let mut transfers = self.transfers.iter();
         transfers.rfind(|transfer| transfer.preview_token == Some(token))

@@ -200,13 +200,11 @@ impl RecordCounter<'_> {
 
 impl PartitionSnapshot {
     /// Whether its replicas may hold markers or aborted records, also in the parts that the leader lacks.
-    #[doc(hidden)]
     pub fn may_have_transactions(&self) -> bool {
         self.may_have_markers || !self.open_transactions.is_empty()
     }
 }
 
-#[doc(hidden)]
 impl ClusterSnapshot {
     /// Counts for a consumer with this isolation level.
     pub fn record_counter(&self, isolation: Option<Isolation>) -> RecordCounter<'_> {

@@ -89,7 +89,6 @@ pub struct ResendPreview {
 
 impl ResendPreview {
     /// The omissions and the warnings, each once.
-    #[doc(hidden)]
     pub fn sentences(&self) -> Vec<String> {
         let left_out = self.left_out.iter().map(|omission| &omission.sentence);
         let left_out = left_out.filter(|sentence| !self.warnings.contains(sentence));
@@ -118,7 +117,6 @@ pub struct ResendStatus {
 }
 
 impl TransferSnapshot {
-    #[doc(hidden)]
     pub fn is_dry_run(&self) -> bool {
         self.preview_token.is_some() || self.resend.as_ref().is_some_and(|status| status.dry_run)
     }
@@ -126,7 +124,6 @@ impl TransferSnapshot {
 
 impl ClusterSnapshot {
     /// The consumer and share groups that subscribe to a topic, or have offsets in it and subscribe to no other.
-    #[doc(hidden)]
     pub fn groups_reading(&self, topic: &str) -> BTreeSet<&str> {
         let includes = |subscribed: &[String], assigned: &[TopicPartitions]| {
             subscribed.iter().any(|name| name == topic)
@@ -156,7 +153,6 @@ impl ClusterSnapshot {
     }
 
     /// The newest resend with this token. A dry run is listed only while it runs.
-    #[doc(hidden)]
     pub fn resend_transfer(&self, token: u64) -> Option<&TransferSnapshot> {
         self.transfers.iter().rfind(|transfer| {
             let status = transfer.resend.as_ref();

@@ -89,7 +89,6 @@ impl WholePart {
 
 impl ClusterSnapshot {
     /// The search in a slot other than the table's, if it has this selection.
-    #[doc(hidden)]
     pub fn side_search(
         &self,
         slot: SearchSlot,
@@ -102,7 +101,6 @@ impl ClusterSnapshot {
 
 impl BrowseSnapshot {
     /// Among the versions of a key, the one just before a row or before the record that they are around.
-    #[doc(hidden)]
     pub fn version_before(&self, offset: Offset) -> Option<&Arc<BrowseRow>> {
         self.rows.iter().find(|row| row.offset < offset)
     }

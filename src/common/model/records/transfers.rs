@@ -175,11 +175,9 @@ pub struct TransferSnapshot {
     pub outcome: String,
     /// A resend counts as an import without a file, and `topic` is its source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub resend: Option<crate::ResendStatus>,
     /// The sample for a preview of another partitioning counts as an export without a file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub preview_token: Option<u64>,
 }
 
@@ -188,7 +186,6 @@ pub const STDIN_FILE_NAME: &str = "standard input";
 
 impl TransferSnapshot {
     /// Whether it imports the standard input of `klar ctl produce`, which reports the outcome itself.
-    #[doc(hidden)]
     pub fn is_piped(&self) -> bool {
         self.way == TransferDirection::Import
             && std::path::Path::new(&self.file).ends_with(STDIN_FILE_NAME)

@@ -52,7 +52,6 @@ pub struct SchemaEvidence {
 
 impl Command {
     /// Samples a topic's values, and with `key_format` its keys too.
-    #[doc(hidden)]
     pub fn sample_values(
         topic: &str,
         values: ValueSampleRequest,
@@ -67,7 +66,6 @@ impl Command {
     }
 
     /// Samples a few of a topic's newest keys and values, for a write that needs them only for its warnings.
-    #[doc(hidden)]
     pub fn sample_values_briefly(topic: &str) -> Command {
         Command::SamplePlacement(PlacementSampleRequest {
             values: Some(Box::default()),
@@ -77,7 +75,6 @@ impl Command {
     }
 
     /// Makes a command that produces or imports records encode their values like these.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_values(self, values: Option<Arc<StoredValues>>) -> Command {
         match self {

@@ -167,7 +167,7 @@ pub struct FailedWrites {
     /// For an import, the number of records at its beginning that need not be sent again.
     #[serde(default, rename = "leading")]
     pub acknowledged_prefix: u64,
-    /// The line at which an import has failed, if its failure names one. An older klar does not report it.
+    /// The line at which an import has failed, if its failure names one. Older recordings do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<FailedLine>,
 }
@@ -211,7 +211,6 @@ impl FailedWrites {
     }
 }
 
-#[doc(hidden)]
 impl CommandOutcome {
     /// An outcome without the counts of a failed write.
     pub fn new(

@@ -124,7 +124,6 @@ impl AclBinding {
     }
 
     /// An allow also covers the operations that its own implies, such as Describe for Read. A deny does not.
-    #[doc(hidden)]
     pub fn covers_operation(&self, operation: AclOperation) -> bool {
         match self.permission {
             AclPermission::Allow => self.operation.implies(operation),

@@ -71,11 +71,9 @@ pub struct PartitionSnapshot {
     /// Whether one of the `producers` has ended a transaction here, or they are too many to check. A remote cluster
     /// does not report it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub may_have_markers: bool,
     /// The offsets that hold no record. A remote cluster and older recordings do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub gaps: Option<OffsetGaps>,
     /// Set only for a compacted topic.
     #[serde(default)]
@@ -84,7 +82,6 @@ pub struct PartitionSnapshot {
     pub trouble: Option<String>,
     /// Set if the newest batch begins with a dead letter. A remote cluster does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub dead_letters: Option<Arc<crate::DeadLetterSample>>,
     /// How much of all this is known.
     #[serde(default, skip_serializing_if = "crate::DetailLevel::is_everything")]
@@ -125,22 +122,18 @@ pub struct ReplicaSnapshot {
     pub state: ReplicaState,
     /// Whether its broker still acts as the leader, although the newest metadata names another one or none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub is_stale_leader: bool,
     /// `None` if it has not led since its broker started, in older recordings, and on a remote cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub leader_appends: Option<LeaderAppends>,
     /// Older recordings and a remote cluster do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub log_problem: Option<Arc<LogProblem>>,
 }
 
 /// What is wrong with the files of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum LogProblem {
     /// The first range of offsets that cannot be read. The rest of the log is served.
     Damaged {
@@ -153,7 +146,6 @@ pub enum LogProblem {
 
 /// What a replica appended during its latest time as the leader. Truncating the log does not change it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct LeaderAppends {
     /// The epoch in which it became the leader.
@@ -170,7 +162,6 @@ pub struct LeaderAppends {
 
 /// The part of a log's tail that was produced with acks=0 or acks=1.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct WeakAcksRange {
     pub offsets: Range<Offset>,

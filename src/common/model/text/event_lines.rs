@@ -26,7 +26,6 @@ impl EventFormat {
 
 impl ClusterSnapshot {
     /// Like [`ClusterEvent::line`], but text is dated by the wall clock.
-    #[doc(hidden)]
     pub fn event_line(&self, event: &ClusterEvent, form: EventFormat) -> String {
         event.dated_line(self.wall_time_at(event.time), form)
     }

@@ -52,7 +52,6 @@ pub enum BatchError {
 
 impl BatchError {
     /// Whether the reader stopped at its limit. The batch may well be intact.
-    #[doc(hidden)]
     pub fn is_over_limit(self) -> bool {
         matches!(
             self,
@@ -61,7 +60,6 @@ impl BatchError {
     }
 
     /// The name under which a reader of a topic reports the error.
-    #[doc(hidden)]
     pub fn failure_name(self) -> &'static str {
         if self.is_over_limit() {
             "TOO_LARGE"

@@ -126,7 +126,6 @@ impl<'a> RecordView<'a> {
     }
 
     #[inline(always)]
-    #[doc(hidden)]
     pub fn summary(&self) -> RecordSummary<'a> {
         RecordSummary {
             offset: self.offset,

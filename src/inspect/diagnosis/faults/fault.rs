@@ -315,7 +315,6 @@ impl TrackedFault {
 
     /// Whether the card of an earlier fault is shown instead of this one's. A slow link fences its broker again and again,
     /// which must not hide a failure that is unfinished or recent.
-    #[doc(hidden)]
     pub fn yields_to(&self, earlier: &TrackedFault) -> bool {
         let is_recent = self.began.since_us(earlier.began) < RECENT_FAULT_US;
         self.is_only_slow_link()

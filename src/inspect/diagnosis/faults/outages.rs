@@ -108,7 +108,6 @@ impl TrackedFault {
     }
 
     /// When one of its brokers last failed or returned.
-    #[doc(hidden)]
     pub fn changed_at(&self) -> Time {
         let returns = self.failures.iter().filter_map(|failure| failure.back);
         returns.fold(self.began, Time::max)

@@ -31,7 +31,6 @@ pub struct ProgressStep {
     pub label: &'static str,
     pub state: ProgressState,
     /// How long a write waited, in the finished step for writes. Its label then names this duration.
-    #[doc(hidden)]
     pub waited_us: Option<u64>,
 }
 
@@ -86,7 +85,6 @@ fn await_clients<'a>(
     })
 }
 
-#[doc(hidden)]
 impl TrackedFault {
     /// The request timeout of klar's own clients that had to wait, if it is shorter than Kafka's default.
     pub fn short_client_timeout_ms(&self) -> Option<i64> {

@@ -17,7 +17,6 @@ pub(super) struct RecoveryTimes {
 
 impl TrackedFault {
     /// Whether the report still describes the present: the cluster has not recovered, and no newer fault has replaced it.
-    #[doc(hidden)]
     pub fn is_ongoing(&self) -> bool {
         !self.superseded && self.recovery.completed.is_none()
     }

@@ -226,7 +226,6 @@ impl HealthReport {
     }
 
     /// Like [`worst`], for a line that names the topic. Among equals, an application's internal topics come last.
-    #[doc(hidden)]
     pub fn worst_topic<'a>(
         &self,
         entries: impl Iterator<Item = &'a TopicProgress>,
@@ -299,7 +298,6 @@ impl HealthReport {
 
     /// A sentence about the longest wait of records for a consumer whose warning is not due yet. It claims that there are
     /// no problems only if it is not shown beside a warning or an error.
-    #[doc(hidden)]
     pub fn early_wait_text(&self, is_beside_warning: bool) -> Option<String> {
         // The other partitions of a group that already has a warning may begin to wait later.
         let counted = self.problems.iter().filter(|problem| problem.is_counted());

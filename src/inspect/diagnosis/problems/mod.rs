@@ -124,7 +124,6 @@ pub(crate) const UNWRITABLE_DISK: &str = "unwritable-disk";
 
 /// Something opened a connection and sent nothing. Ignore it if it is a port check.
 /// Title: "… sent no request"
-#[doc(hidden)]
 pub const NO_REQUESTS: &str = "no-requests";
 
 /// The doctor's diagnosis of a client, and the connections that it is about.
@@ -179,7 +178,6 @@ pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<DiagnosedProb
 }
 
 /// The problems of klar's own files alone, for a health check that ignores clients.
-#[doc(hidden)]
 pub fn find_storage_problems(snapshot: &ClusterSnapshot) -> Vec<DiagnosedProblem> {
     let search = ProblemSearch::new(snapshot, snapshot.time, DiagnosisScope::External);
     let mut problems = Vec::new();

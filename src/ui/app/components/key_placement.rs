@@ -52,7 +52,7 @@ struct TopicKeySample {
 #[derive(Debug, Clone)]
 pub enum SampledTopicKeys {
     Pending,
-    /// The sample has failed, or comes from an older klar.
+    /// The sample has failed.
     Unavailable,
     Ready(Arc<StoredKeys>, Arc<TypedKeyEncoder>),
 }

@@ -39,12 +39,10 @@ impl TrackedFault {
     }
 
     /// The failover's progress at `now`. `snapshot` is the newest one at that time.
-    #[doc(hidden)]
     pub fn progress(&self, snapshot: &ClusterSnapshot, now: Time) -> FailoverProgress {
         FaultWording(self).progress(snapshot, now)
     }
 
-    #[doc(hidden)]
     pub fn for_topic(&self, topic: &TopicSnapshot) -> TopicFailover {
         FaultWording(self).for_topic(topic)
     }
