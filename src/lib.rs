@@ -4,6 +4,10 @@
 //! only re-export from the `klar-*` crates. The names on this page stay compatible, and all others may change.
 #![doc = include_str!("../docs/reference/library.md")]
 
+// Cargo.toml lists this crate only for its features.
+#[cfg(feature = "window")]
+use crossbeam_utils as _;
+
 #[doc(no_inline)]
 pub use cluster::{Cluster, ClusterConfig, ClusterError};
 
@@ -23,13 +27,15 @@ pub mod inspect {
     // Commands, their arguments and their outcomes.
     #[doc(inline)]
     pub use klar_model::{
-        Acks, AutoOffsetReset, ClassicAssignor, ColumnUse, Command, CommandId, CommandOutcome,
-        CommandSuccess, CommitWhen, Compression, ConsumerMode, ConsumerPlan, DateOrder, Durability,
-        EndTransaction, ExportEnd, ExportPlan, ExportRequest, Failure, FailureKind, FileFormat,
+        Acks, AutoOffsetReset, BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState,
+        ClassicAssignor, ColumnUse, Command, CommandId, CommandOutcome, CommandSuccess, CommitWhen,
+        Compression, ConsumerMode, ConsumerPlan, DateOrder, Durability, EndTransaction,
+        ExportDecoding, ExportEnd, ExportPlan, ExportRequest, Failure, FailureKind, FileFormat,
         FileReadSettings, ImportColumn, ImportPlan, InjectedFault, InjectionRule,
         InjectionSchedule, Isolation, MemberPlan, MemberProtocol, NamedPartition, OneTransaction,
         PartitionBy, ProduceOne, ProducerPlan, ProducerSettings, ReadFrom, RequestSelector,
-        StartConsumersRequest, StartFrom, TopicSubscription, TransactionalPlan,
+        SearchAction, SearchRequest, SearchSlot, StartConsumersRequest, StartFrom,
+        TopicSubscription, TransactionalPlan,
     };
 
     // A snapshot, its main parts, and the focus that selects its details.

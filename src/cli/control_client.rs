@@ -91,7 +91,7 @@ pub fn parse_outcome(line: &str) -> Result<CommandSuccess, CtlError> {
             Err(CtlError::UnexpectedResponse)
         }
         ReceivedControlResponse::Failed(failure) => {
-            // The released response has no place for the counts.
+            // The response has no place for the counts.
             let mut response: serde_json::Value = parse_response(line)?;
             Err(
                 match serde_json::from_value(response["failed"]["writes"].take()) {

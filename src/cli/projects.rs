@@ -127,6 +127,12 @@ fn snapshot_of(dir: &Path) -> ClusterSnapshot {
     control_client::fetch_snapshot(dir).unwrap_or_default()
 }
 
+/// `None` also if the running klar does not say what it has, as one of another version does not.
+fn ignored_options(options: &GlobalOptions, dir: &Path) -> Option<Failure> {
+    let running = control_client::fetch_snapshot(dir).ok()?;
+    attached_window::ignored_options_notice(options, &running)
+}
+
 /// Prepares a cluster of this process and its window for each other.
 fn live_source(
     cluster: &Cluster,
@@ -197,10 +203,7 @@ fn kept_running_project(options: &GlobalOptions, window: &WindowOptions) -> Opti
         .recent_projects()
         .into_iter()
         .map(|project| project.data_dir);
-    dirs.find(|dir| {
-        window_locks::is_kept_running(dir)
-            && attached_window::ignored_options_notice(options, &snapshot_of(dir)).is_none()
-    })
+    dirs.find(|dir| window_locks::is_kept_running(dir) && ignored_options(options, dir).is_none())
 }
 
 /// Finds what would keep the next project from opening, while the current one still runs.
@@ -275,7 +278,7 @@ impl CurrentProject {
         };
 
         eprintln!("klar: attaching to the klar that is running on this data directory.");
-        let ignored = attached_window::ignored_options_notice(&self.options, &snapshot_of(dir));
+        let ignored = ignored_options(&self.options, dir);
         if let Some(notice) = &ignored {
             let sentence = with_data_dir(&notice.sentence(), self.options.data_dir.as_deref());
             eprintln!("klar: {sentence}");

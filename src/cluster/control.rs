@@ -55,6 +55,10 @@ pub const LIVENESS_PROBE: &[u8] = b"\n";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a connection holds one at a time"
+)]
 pub enum ControlRequest {
     /// Returns the snapshot that the window draws.
     Snapshot,

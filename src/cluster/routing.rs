@@ -271,8 +271,7 @@ fn start_consumers(request: Box<StartConsumersRequest>) -> RoutedCommand {
 }
 
 fn invalid_request_timeout(what: String) -> RoutedCommand {
-    let what_to_do =
-        "Give a timeout, such as 6000, to a command that starts a producer or consumers";
+    let what_to_do = "Give a timeout, such as 6000, to a command that starts a producer, or as request_timeout_ms of consumers";
     RoutedCommand::Invalid(Failure::new("INVALID_REQUEST_TIMEOUT", what, what_to_do))
 }
 

@@ -29,7 +29,12 @@ pub struct InvalidText {
 pub fn decode(bytes: &[u8], unmarked: UnmarkedEncoding) -> Result<String, InvalidText> {
     let encoding = match (Encoding::for_bom(bytes), unmarked) {
         (Some((marked, _)), _) => marked,
-        (None, UnmarkedEncoding::Utf8OrUtf16) => detect_unmarked_utf16(bytes).unwrap_or(UTF_8),
+        (None, UnmarkedEncoding::Utf8OrUtf16) => match bytes {
+            // Schemas and JSON begin with an ASCII character, however little of the rest is Latin.
+            [1..=127, 0, ..] => UTF_16LE,
+            [0, 1..=127, ..] => UTF_16BE,
+            _ => UTF_8,
+        },
         (None, UnmarkedEncoding::Utf8OrLatin1) if str::from_utf8(bytes).is_err() => {
             return Ok(encoding_rs::mem::decode_latin1(bytes).into_owned());
         }
@@ -53,6 +58,11 @@ pub fn decode(bytes: &[u8], unmarked: UnmarkedEncoding) -> Result<String, Invali
 /// UTF-16 without a byte-order mark: one byte of each pair is mostly zero, the other hardly ever.
 pub fn detect_unmarked_utf16(beginning: &[u8]) -> Option<&'static Encoding> {
     let looked_at = &beginning[..beginning.len().min(8192)];
+    // Text has no U+0000, but a binary file of small numbers has.
+    if looked_at.as_chunks::<2>().0.contains(&[0, 0]) {
+        return None;
+    }
+
     let zeros = |from: usize| {
         let bytes = looked_at.iter().skip(from).step_by(2);
         bytes.filter(|byte| **byte == 0).count()
@@ -112,6 +122,17 @@ mod tests {
             assert!(decode(&bytes, Utf8).is_err());
         }
         assert_eq!(decode(b"\xe9\x80", Utf8OrLatin1).unwrap(), "\u{e9}\u{80}");
+    }
+
+    #[test]
+    fn text_in_another_script_is_utf16_and_small_numbers_are_not() {
+        let text = format!("// {}\n", "\u{437}\u{430}\u{43a}".repeat(20));
+        for bytes in in_utf16(&text) {
+            assert_eq!(decode(&bytes, Utf8OrUtf16).unwrap(), text);
+        }
+
+        let numbers = Vec::from_iter((0..100_u16).flat_map(u16::to_le_bytes));
+        assert_eq!(detect_unmarked_utf16(&numbers), None);
     }
 
     #[test]

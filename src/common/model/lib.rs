@@ -5,12 +5,11 @@
 //! on this one, so whatever is only derived from snapshots belongs in `klar-diagnosis`, and what is known about
 //! client libraries in `klar-libraries`.
 //!
-//! Snapshots are immutable, and holding one never blocks a broker. `klar ctl` deserializes them with these types,
-//! possibly from an older klar, so a new field needs `#[serde(default)]`.
+//! Snapshots are immutable, and holding one never blocks a broker. Recordings store them, so a new field needs `#[serde(default)]`.
 //!
 //! Read `snapshot`, `command` and `event` first. `clients`, `cluster`, `records`, `security`, `injection` and `traffic`
-//! have the parts of snapshots and commands for one subject each. `text` and `doctor` are not data; they are here because
-//! the sentences of events and the diagnosis of clients are released as methods of these types. `configs` has the
+//! have the parts of snapshots and commands for one subject each. `text` and `doctor` have the sentences of events
+//! and the diagnosis of clients. `configs` has the
 //! tables of topic and broker configurations, which brokers, clients and forms all check against.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]

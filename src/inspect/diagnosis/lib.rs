@@ -26,8 +26,7 @@
 //! | `data_loss` | Which records, schemas or offsets would a command delete that the user has not named? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
 //!
-//! The connection doctor and the sentences of events are in `klar-model`, because they are released as methods of its
-//! types.
+//! The connection doctor and the sentences of events are in `klar-model`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -29,6 +29,7 @@ use std::path::Path;
 pub use clients::StartProducer;
 pub use format::{GroupStartPosition, RecordsOrigin, StartFile, StartGroup, StartTopic};
 pub use injections::{armed_rules, missing_rules, parse_delay_ms, parse_duration_ms};
+use klar_encoding::UnmarkedEncoding;
 use klar_files::SchemaFieldNames;
 use klar_model::{Command, Failure, StartFrom};
 use klar_os::open_regular;
@@ -108,7 +109,7 @@ fn read_text(path: &Path) -> Result<String, String> {
             "a start file is limited to {limit} KiB; put the records in a separate file"
         ));
     }
-    String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".to_owned())
+    klar_encoding::decode(&bytes, UnmarkedEncoding::Utf8).map_err(|error| error.to_string())
 }
 
 /// Names what pasting from a web page has left in the line of a TOML error. Empty if there is nothing.

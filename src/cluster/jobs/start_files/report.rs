@@ -15,7 +15,7 @@ pub struct StartFileReport {
     pub created: CreatedResources,
     /// The subjects that were created.
     pub subjects: Vec<String>,
-    /// The ids of the injection rules that were added, which [`CreatedResources`] cannot list either.
+    /// The ids of the injection rules that were added.
     pub injections: Vec<u64>,
     pub security: CreatedSecurity,
     /// What became of the records that were missing.

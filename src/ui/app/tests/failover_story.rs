@@ -221,6 +221,18 @@ fn shows_recovery(window: &mut Window) -> bool {
     labels.any(|label| window.query_by_label_contains(&label).is_some())
 }
 
+fn check_failover_times(stage: &mut LiveWindow, killed: BrokerId) {
+    stage.wait_until("the election in the story", |now| {
+        failover_times(now, killed).is_some_and(|times| times.elected.is_some())
+    });
+    let times = failover_times(&stage.source.latest(), killed).unwrap();
+    assert!(Some(times.began) < times.decided, "{times:?}");
+    assert!(times.decided <= times.elected, "{times:?}");
+
+    let is_first_ack = |event: &Arc<ClusterEvent>| matches!(event.kind, EventKind::FirstProduceAcked { after, .. } if after == Some(killed));
+    stage.wait_until("the first ack", |now| now.events.iter().any(is_first_ack));
+}
+
 #[test]
 fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     // With the default session, a busy machine could fence a broker that the story has not killed.
@@ -249,12 +261,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_for_text(&format!("Broker {first} in the cluster: killed"));
     stage.wait_for_text(&format!("Broker {second} leads orders-0"));
     stage.save_screenshots("2-killed", &orders);
-    stage.wait_until("the election in the story", |now| {
-        failover_times(now, first).is_some_and(|times| times.elected.is_some())
-    });
-    let times = failover_times(&stage.source.latest(), first).unwrap();
-    assert!(Some(times.began) < times.decided, "{times:?}");
-    assert!(times.decided <= times.elected, "{times:?}");
+    check_failover_times(&mut stage, first);
     stage.wait_for_text(&format!(
         "Broker {first} was killed. Broker {second} took over after "
     ));

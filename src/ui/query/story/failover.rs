@@ -79,7 +79,7 @@ pub fn newest_failover(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FailoverTimes {
     pub began: Time,
-    /// When the controller gave the broker up.
+    /// When the controller fenced the broker.
     pub decided: Option<Time>,
     /// When the partition had a new leader.
     pub elected: Option<Time>,
