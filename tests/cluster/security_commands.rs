@@ -75,6 +75,13 @@ fn no_acl_command_succeeds_while_it_leaves_open_what_should_be_closed() {
     let deny = "acls add ANONYMOUS All --deny --topic orders";
     assert!(stderr(&klar, deny, false).contains("would deny nothing"));
 
+    ctl(&klar, "acls on");
+    ctl(&klar, "acls add ben Write --topic orders");
+    let remove = "acls remove ben Write --topic orders";
+    assert!(stderr(&klar, remove, false).contains("open to everybody"));
+    assert!(is_denied(&klar.ready.bootstrap, "orders"));
+    ctl(&klar, &format!("{remove} --yes"));
+
     ctl(&klar, "acls on --deny-by-default");
     ctl(&klar, "acls on --super-user admin");
     assert!(is_denied(&klar.ready.bootstrap, "orders"));

@@ -13,7 +13,7 @@ use klar_start_file::parse_acl_operation;
 
 use super::suggest::{self, SuggestArguments};
 use super::{change, print_list};
-use crate::cli::confirmation::confirm_on_terminal;
+use crate::cli::confirmation::{confirm_on_terminal, require_confirmation};
 use crate::cli::control_client::fetch_snapshot;
 use crate::cli::error::CtlError;
 
@@ -34,7 +34,7 @@ pub enum AclsCommand {
     Remove {
         #[command(flatten)]
         arguments: AclArguments,
-        /// Do not ask on a terminal
+        /// Do not ask; a script needs this only if a topic would be left open to everybody
         #[arg(long)]
         yes: bool,
     },
@@ -128,13 +128,7 @@ pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
         AclsCommand::Denials { json } => return denials(&fetch_snapshot(dir)?, json),
         AclsCommand::Suggest(arguments) => return suggest::print(&fetch_snapshot(dir)?, arguments),
         AclsCommand::Add(arguments) => return add(dir, arguments.into_acls()),
-        AclsCommand::Remove { arguments, yes } => {
-            let count = pluralize(arguments.operations.len() as u64, "ACL");
-            confirm_on_terminal(&format!("Remove {count} of {}?", arguments.principal), yes)?;
-            SecurityCommand::DeleteAcls {
-                acls: arguments.into_acls(),
-            }
-        }
+        AclsCommand::Remove { arguments, yes } => return remove(dir, arguments, yes),
         AclsCommand::On {
             deny_by_default,
             super_users,
@@ -175,6 +169,38 @@ fn add(dir: &Path, acls: Vec<AclBinding>) -> Result<(), CtlError> {
         eprintln!("{}", authorizer_sentence(&security));
     }
     Ok(())
+}
+
+fn remove(dir: &Path, arguments: AclArguments, yes: bool) -> Result<(), CtlError> {
+    let count = pluralize(arguments.operations.len() as u64, "ACL");
+    let question = format!("Remove {count} of {}?", arguments.principal);
+    let acls = arguments.into_acls();
+
+    match opened_topic(&fetch_snapshot(dir)?, &acls) {
+        Some(topic) => {
+            let what = format!("{topic} would have no ACL left, and be open to everybody");
+            require_confirmation(&what, yes)?;
+        }
+        None => confirm_on_terminal(&question, yes)?,
+    }
+    change(dir, SecurityCommand::DeleteAcls { acls })
+}
+
+/// A topic that everybody could use once `removed` are gone, although one of them only allowed it to somebody.
+fn opened_topic<'a>(snapshot: &'a ClusterSnapshot, removed: &[AclBinding]) -> Option<&'a str> {
+    let security = &snapshot.security;
+    if !security.authorizer.as_ref()?.allows_everyone_if_no_acl {
+        return None;
+    }
+
+    let mut names = snapshot.topics.iter().map(|topic| topic.name.as_str());
+    names.find(|name| {
+        let acls = security.acls_of_resource(AclResourceType::Topic, name);
+        let has_allow = acls
+            .iter()
+            .any(|acl| acl.permission == AclPermission::Allow);
+        has_allow && acls.iter().all(|acl| removed.contains(acl))
+    })
 }
 
 fn authorizer_sentence(security: &SecuritySnapshot) -> String {
