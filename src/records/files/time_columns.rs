@@ -12,13 +12,13 @@ use klar_base::typed_time::{
     is_bare_number,
 };
 use klar_model::{CellHabit, DateOrder};
+use klar_protocol::records::NO_TIMESTAMP;
 
 use super::{ReadSetting, RecordFormatError, excerpt};
 
 const USE_ISO_HINT: &str = "write it as 2026-01-31T12:00:00Z";
 
-/// What Kafka stores for a record without a timestamp, and what its console consumer prints for that.
-pub const NO_TIMESTAMP_MS: i64 = -1;
+/// What Kafka's console consumer prints for [`NO_TIMESTAMP`].
 pub const NO_TIMESTAMP_TEXT: &str = "NO_TIMESTAMP";
 
 /// Seconds since 1970 have more digits before their decimals.
@@ -91,7 +91,7 @@ impl DateParser {
     /// Like [`DateParser::parse`], for the timestamp of a record, which may have none.
     pub fn parse_record_timestamp(&self, text: &str) -> Result<i64, RecordFormatError> {
         if text.trim() == NO_TIMESTAMP_TEXT {
-            return Ok(NO_TIMESTAMP_MS);
+            return Ok(NO_TIMESTAMP);
         }
         self.parse(text)
     }

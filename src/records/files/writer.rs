@@ -8,13 +8,14 @@ use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::{Offset, Time};
 use klar_decode::{PayloadFormat, RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{FileFormat, RecordFormat, RecordPart};
+use klar_protocol::records::NO_TIMESTAMP;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
 use super::field_columns::{FieldColumns, TableCell, needs_apostrophe};
 use super::stored_as::DecodedJson;
 use super::table_layout::SEPARATORS;
-use super::time_columns::{NO_TIMESTAMP_MS, NO_TIMESTAMP_TEXT};
+use super::time_columns::NO_TIMESTAMP_TEXT;
 use super::{FileRecord, json, lines, names};
 
 /// Excel reads a table as UTF-8 only if it begins with a byte-order mark.
@@ -421,7 +422,7 @@ fn line(value: Option<&[u8]>, part: &DecodedPayload) -> String {
 
 /// Formats a timestamp as ISO 8601, or as a number if its year does not have four digits.
 pub(crate) fn format_timestamp(ms: i64) -> String {
-    if ms == NO_TIMESTAMP_MS {
+    if ms == NO_TIMESTAMP {
         NO_TIMESTAMP_TEXT.to_owned()
     } else if ISO_YEARS_MS.contains(&ms) {
         Time::from_ms(ms).iso().to_string()

@@ -5,6 +5,7 @@
 
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
+use super::max_timestamp::NO_TIMESTAMP;
 use super::varint::{put_varlong, varlong_bytes};
 use super::{BatchError, BatchHeader, CompressionCodec, HeaderSlice};
 
@@ -27,8 +28,8 @@ impl BatchBuilder {
                 crc: 0,
                 attributes: 0,
                 last_offset_delta: -1,
-                base_timestamp_ms: -1,
-                max_timestamp_ms: -1,
+                base_timestamp_ms: NO_TIMESTAMP,
+                max_timestamp_ms: NO_TIMESTAMP,
                 producer_id: ProducerId::NONE,
                 producer_epoch: ProducerEpoch::NONE,
                 base_sequence: -1,

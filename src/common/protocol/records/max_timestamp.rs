@@ -10,7 +10,7 @@ use super::varint::{take_varint, take_varlong};
 use super::{BatchError, BatchHeader, BatchView, CompressionCodec};
 
 /// The timestamp of a record that has none.
-pub(super) const NO_TIMESTAMP: i64 = -1;
+pub const NO_TIMESTAMP: i64 = -1;
 
 /// Skips one uncompressed record and returns its timestamp delta.
 #[inline]

@@ -34,7 +34,7 @@ pub use gaps::{GapMarker, ending_at_last_record};
 pub use header::{BatchError, BatchHeader};
 pub use klar_base::ids::{murmur2, partition_for_key};
 pub use marker::EndMarker;
-pub use max_timestamp::with_latest_timestamp;
+pub use max_timestamp::{NO_TIMESTAMP, with_latest_timestamp};
 pub use recompress::{TargetCompression, recompress_batch};
 pub use record::{
     BatchRecordReader, ControlType, HeaderSlice, MAX_DECOMPRESSED_BYTES, OwnedRecord,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use klar_libraries::DeadLetter;
 use klar_model::RecordPart;
+use klar_protocol::records::NO_TIMESTAMP;
 
 use super::FilterVerdict;
 use super::compile::RecordVariable;
@@ -13,9 +14,6 @@ use super::evaluate::RecordVariables;
 use super::value::{EvaluationError, EvaluationResult, FilterValue, LocatedValue};
 use crate::part::{ReadMethod, RecognizedPart};
 use crate::{RecordInput, time};
-
-/// What Kafka stores for a record without a timestamp.
-const NO_TIMESTAMP_MS: i64 = -1;
 
 pub const RECORD_PROPERTIES: [(&str, RecordProperty); 7] = [
     ("record.size", RecordProperty::Size),
@@ -121,7 +119,7 @@ impl<'a> RecordVariables<'a> {
             },
             RecordVariable::Partition => FilterValue::number(record.partition.0),
             RecordVariable::Offset => FilterValue::number(record.offset.0),
-            RecordVariable::Timestamp if record.timestamp_ms == NO_TIMESTAMP_MS => {
+            RecordVariable::Timestamp if record.timestamp_ms == NO_TIMESTAMP => {
                 return Err(EvaluationError::Missing);
             }
             RecordVariable::Timestamp => FilterValue::Timestamp(
