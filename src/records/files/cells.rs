@@ -20,8 +20,10 @@ const MAX_KEPT_BYTES: usize = 16 * 1024 * 1024;
 /// No time is longer.
 const SHORT_CELL_BYTES: usize = 96;
 
+type CellTest = fn(&str, &DateParser) -> bool;
+
 /// The properties that guesses ask for. A test is dropped for a column once a cell has passed it.
-const PROPERTIES: [fn(&str, &DateParser) -> bool; 11] = [
+const PROPERTIES: [CellTest; 7] = [
     |cell, _| cell.contains(|c: char| c.is_ascii_digit()),
     |cell, _| is_bare_number(cell.trim()),
     |cell, _| cell.starts_with('{'),
@@ -29,14 +31,15 @@ const PROPERTIES: [fn(&str, &DateParser) -> bool; 11] = [
     |cell, _| !time_columns::is_serial(cell),
     |cell, _| !time_columns::is_date_only(cell),
     |cell, _| !time_columns::is_time_only(cell),
+];
+
+/// Further properties, which no instant in ISO 8601 has. Instants skip these tests, because each would parse them again.
+const NON_INSTANT_PROPERTIES: [CellTest; 4] = [
     |cell, _| !time_columns::has_zone(cell),
     |cell, dates| !dates.is_plausible(cell),
     |cell, dates| dates.is_implausible(cell),
     |cell, dates| !dates.is_exact(cell),
 ];
-
-/// An instant in ISO 8601 has none of the properties from this one on, each of which would parse it again.
-const FIRST_NON_INSTANT_PROPERTY: usize = 7;
 
 /// A cell that is not empty.
 #[derive(Debug, Clone)]
@@ -57,6 +60,7 @@ pub struct ColumnCells {
     pub first_gap: Option<u64>,
     pub largest_integer: Option<i32>,
     has_property: [bool; PROPERTIES.len()],
+    has_non_instant_property: [bool; NON_INSTANT_PROPERTIES.len()],
     /// The number of the last record that filled it, from 1.
     last_record: usize,
 }
@@ -77,16 +81,19 @@ impl ColumnCells {
             time_columns::habit_of(text).or_else(|| numbers::new_habit_of(text, &self.habits));
         let mut is_new = habit.is_some_and(|habit| self.habits.insert(habit));
 
-        let tests = if time_columns::is_instant(text) {
-            &PROPERTIES[..FIRST_NON_INSTANT_PROPERTY]
-        } else {
-            &PROPERTIES[..]
-        };
-        for (is_found, test) in self.has_property.iter_mut().zip(tests) {
-            if !*is_found && test(text, dates) {
-                (*is_found, is_new) = (true, true);
+        let mut run_tests = |tests: &[CellTest], found: &mut [bool]| {
+            for (is_found, test) in found.iter_mut().zip(tests) {
+                if !*is_found && test(text, dates) {
+                    *is_found = true;
+                    is_new = true;
+                }
             }
+        };
+        run_tests(&PROPERTIES, &mut self.has_property);
+        if !time_columns::is_instant(text) {
+            run_tests(&NON_INSTANT_PROPERTIES, &mut self.has_non_instant_property);
         }
+
         self.largest_integer = self.largest_integer.max(text.parse().ok());
         is_new
     }
