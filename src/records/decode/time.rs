@@ -53,12 +53,17 @@ pub fn split_seconds(nanos: i128) -> (i64, u32) {
 
 /// Appends nothing, or a point and three, six or nine digits.
 fn push_fraction(text: &mut String, nanos: u32) {
+    if nanos == 0 {
+        return;
+    }
+
     // Writing to a string cannot fail.
-    let _ = match nanos {
-        0 => Ok(()),
-        _ if nanos.is_multiple_of(1_000_000) => write!(text, ".{:03}", nanos / 1_000_000),
-        _ if nanos.is_multiple_of(1_000) => write!(text, ".{:06}", nanos / 1_000),
-        _ => write!(text, ".{nanos:09}"),
+    let _ = if nanos.is_multiple_of(1_000_000) {
+        write!(text, ".{:03}", nanos / 1_000_000)
+    } else if nanos.is_multiple_of(1_000) {
+        write!(text, ".{:06}", nanos / 1_000)
+    } else {
+        write!(text, ".{nanos:09}")
     };
 }
 

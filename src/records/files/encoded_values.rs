@@ -1,6 +1,6 @@
 //! Sees through the common ways to put a value into another field: Base64, hex, percent signs and unsalted hashes.
 //!
-//! A hash with a salt or a key, and anything encrypted, looks like chance to whoever lacks the secret.
+//! It cannot find salted or keyed hashes, or encrypted values: without the secret, they look random.
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};

@@ -304,7 +304,8 @@ fn push_object(
 ) -> Result<(), RecordFormatError> {
     let mut positions = BTreeMap::new();
     for field in fields.iter_mut() {
-        let (path, next) = (field.1, positions.len());
+        let path = field.1;
+        let next = positions.len();
         field.0 = *positions.entry(&path[0]).or_insert(next);
     }
     fields.sort_by_key(|(position, ..)| *position);

@@ -393,10 +393,12 @@ pub fn payload(json: &str) -> Option<Vec<u8>> {
 
 /// [`payload`] as text.
 pub fn payload_text(json: &str) -> Option<Cow<'_, str>> {
-    match json {
-        "null" => None,
-        _ if json.starts_with('"') => Some(unquoted(json)),
-        _ => Some(compacted(json)),
+    if json == "null" {
+        None
+    } else if json.starts_with('"') {
+        Some(unquoted(json))
+    } else {
+        Some(compacted(json))
     }
 }
 

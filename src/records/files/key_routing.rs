@@ -145,8 +145,11 @@ pub fn hash_warning(
     key: Option<&[u8]>,
     is_tombstone: bool,
 ) -> Option<String> {
-    let missed = || tombstone_doubt(sample, key.filter(|_| is_tombstone)?);
-    disagreement(sample, hash, key).or_else(missed)
+    let warning = disagreement(sample, hash, key);
+    if warning.is_none() && is_tombstone {
+        return tombstone_doubt(sample, key?);
+    }
+    warning
 }
 
 /// Why a tombstone for this key may leave a value of it behind.

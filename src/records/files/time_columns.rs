@@ -128,7 +128,7 @@ impl DateParser {
         parser.parse(&written).map_err(|why| error_for(text, why))
     }
 
-    /// The local date and time, if the text is a serial number. The time of day may follow it, from a column of its own.
+    /// The local date and time, if the text is a serial number. The time of day may follow it, from a separate column.
     ///
     /// # Errors
     /// The user has not said from when the days count.

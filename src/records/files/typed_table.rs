@@ -123,11 +123,13 @@ impl TypedTable {
         empty: Option<CellMeaning>,
         is_export: bool,
     ) -> Result<Option<Cow<'a, str>>, RecordFormatError> {
-        let text = match json {
-            "null" => Cow::Borrowed(""),
-            _ if json.starts_with('"') => json::unquoted(json),
+        let text = if json == "null" {
+            Cow::Borrowed("")
+        } else if json.starts_with('"') {
+            json::unquoted(json)
+        } else {
             // The user has made this column a number.
-            _ => return Ok(Some(json.into())),
+            return Ok(Some(json.into()));
         };
         let is_empty_string = match (field.cell_type, empty) {
             (CellType::Text | CellType::Bytes, Some(meaning)) => {

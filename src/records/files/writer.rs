@@ -319,7 +319,8 @@ impl RecordWriter {
                 let text = text.as_deref().map(str::as_bytes);
                 stored_as = decoded.stored_as(part, text, bytes.unwrap_or_default());
 
-                let (whole, base64) = cell(text.filter(|_| !is_in_fields));
+                let unsplit = if is_in_fields { None } else { text };
+                let (whole, base64) = cell(unsplit);
                 (whole.into_owned().into(), base64)
             }
             // An empty cell would read back as null.

@@ -86,7 +86,8 @@ fn an_undecodable_record_beyond_the_result_is_no_failure() {
     let one = RegistryKlar::start();
     one.ok(&["topics", "create", "mixed", "--partitions", "1"]);
     one.ok(&["topics", "create", "target"]);
-    let (high, low) = (&br#"{"total":300}"#[..], &br#"{"total":1}"#[..]);
+    let high: &[u8] = br#"{"total":300}"#;
+    let low: &[u8] = br#"{"total":1}"#;
     for value in [high, &[0, 0, 0, 0, 41, 2], high, low] {
         one.produce_bytes("mixed", b"k", value, &[]);
     }

@@ -103,7 +103,7 @@ async fn check_and_write(
 
         let mut retention_note = prepare_topic(context, request, &limits, &checked).await?;
         if is_piped_batch(plan_of(request)) {
-            // `klar ctl` prints one sentence of its own for all batches.
+            // `klar ctl` replaces the batches' sentences with a summary, which would drop the note.
             checked.time_warnings.extend(retention_note.take());
         }
         let chunks = file.into_checked_chunks()?;
