@@ -61,25 +61,25 @@ pub(crate) fn suggestion<'a>(
     near.min().map(|(_, name)| name)
 }
 
-/// Names among which misspellings are looked up, without comparing every pair.
-pub(crate) struct NearNames<'a> {
+/// Finds the misspellings of a name among many names. The first lookups scan them all, and later ones use an index.
+pub(crate) struct MisspellingIndex<'a> {
     names: Vec<&'a str>,
     scans: Cell<usize>,
     /// The [`index_keys`] of each name with its position, sorted.
     index: OnceCell<Vec<(u64, usize)>>,
 }
 
-impl<'a> NearNames<'a> {
-    pub fn new(names: impl Iterator<Item = &'a str>) -> NearNames<'a> {
-        NearNames {
+impl<'a> MisspellingIndex<'a> {
+    pub fn new(names: impl Iterator<Item = &'a str>) -> MisspellingIndex<'a> {
+        MisspellingIndex {
             names: names.collect(),
             scans: Cell::new(0),
             index: OnceCell::new(),
         }
     }
 
-    /// The names that are too alike to this one, in the order in which they were given.
-    pub fn alike(&self, name: &str) -> Vec<&'a str> {
+    /// The names for which [`is_misspelling`] holds, in the order in which they were given.
+    pub fn similar_to(&self, name: &str) -> Vec<&'a str> {
         let is_alike = |other: &&str| is_misspelling(name, other);
         if self.scans.get() < SCANS_BEFORE_INDEX {
             self.scans.set(self.scans.get() + 1);
@@ -115,6 +115,7 @@ fn index_keys(name: &str) -> Vec<u64> {
 
     let mut keys = vec![hash(&whole)];
     for (at, byte) in whole.iter().enumerate() {
+        // A differing digit is no misspelling, and numbered topics would all share a key.
         if !byte.is_ascii_digit() {
             keys.push(hash(&[&whole[..at], &whole[at + 1..]].concat()));
         }
@@ -202,15 +203,15 @@ mod tests {
             middles = middles.iter().flat_map(longer).collect();
         }
         let names = Vec::from_iter(names.iter().map(String::as_str));
-        let near = NearNames::new(names.iter().copied());
+        let near = MisspellingIndex::new(names.iter().copied());
         near.scans.set(SCANS_BEFORE_INDEX);
 
         for name in &names {
             let mut scanned = names.clone();
             scanned.retain(|other| is_misspelling(name, other));
-            assert_eq!(near.alike(name), scanned, "{name}");
+            assert_eq!(near.similar_to(name), scanned, "{name}");
         }
-        assert!(near.alike("odrers").contains(&"orders"));
+        assert!(near.similar_to("odrers").contains(&"orders"));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use klar_model::{
 };
 
 use super::DiagnosisScope;
-use super::near_name::NearNames;
+use super::near_name::MisspellingIndex;
 use super::problem::{DiagnosedProblem, ProblemSeverity, ProblemSubject};
 use crate::flow::{FrameworkTopics, chosen_name, id_or_program};
 
@@ -98,7 +98,7 @@ pub(crate) struct ProblemSearch<'a> {
     pub now: Time,
     pub clients: Vec<DiagnosedClient<'a>>,
     pub framework_topics: FrameworkTopics<'a>,
-    pub topic_names: NearNames<'a>,
+    pub topic_names: MisspellingIndex<'a>,
     /// Indexes into `clients`.
     clients_by_group: BTreeMap<&'a str, Vec<usize>>,
     next_check: Cell<Option<Time>>,
@@ -116,7 +116,9 @@ impl<'a> ProblemSearch<'a> {
             now,
             clients: Vec::new(),
             framework_topics: FrameworkTopics::of(snapshot),
-            topic_names: NearNames::new(snapshot.topics.iter().map(|topic| topic.name.as_str())),
+            topic_names: MisspellingIndex::new(
+                snapshot.topics.iter().map(|topic| topic.name.as_str()),
+            ),
             clients_by_group: BTreeMap::new(),
             next_check: Cell::new(None),
             skips_settling: false,

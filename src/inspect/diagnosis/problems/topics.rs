@@ -6,7 +6,7 @@ use klar_model::{
     ClusterSnapshot, ConnectionSnapshot, EventKind, GroupSnapshot, TrafficFilter, TrafficFinding,
 };
 
-use super::near_name::{NearNames, suggestion};
+use super::near_name::{MisspellingIndex, suggestion};
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
@@ -225,7 +225,7 @@ fn find_misspelt(
     subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
     problems: &mut Vec<DiagnosedProblem>,
 ) {
-    let subscribed = NearNames::new(subscribers.keys().copied());
+    let subscribed = MisspellingIndex::new(subscribers.keys().copied());
     let mut blamed_on_producer = BTreeSet::new();
     for client in &search.clients {
         let produced = client
@@ -259,12 +259,12 @@ fn misspelt_by_producer<'a>(
     client: &DiagnosedClient<'_>,
     topic: &str,
     subscribers: &BTreeMap<&'a str, Vec<&GroupSnapshot>>,
-    subscribed: &NearNames<'a>,
+    subscribed: &MisspellingIndex<'a>,
 ) -> Option<(DiagnosedProblem, &'a str)> {
     if subscribers.contains_key(topic) {
         return None;
     }
-    let near = *subscribed.alike(topic).first()?;
+    let near = *subscribed.similar_to(topic).first()?;
     let near_topic = search.snapshot.topic(near)?;
     let is_read = search
         .snapshot
@@ -343,7 +343,8 @@ pub(crate) fn similar_topic_with_records<'a>(
         .snapshot
         .topic(topic)
         .filter(|one| is_unwritten(one))?;
-    let near = search.topic_names.alike(topic).into_iter().find(|name| {
+    let similar = search.topic_names.similar_to(topic);
+    let near = similar.into_iter().find(|name| {
         let other = search.snapshot.topic(name);
         other.is_some_and(|other| other.offsets_in_logs() > 0)
     })?;

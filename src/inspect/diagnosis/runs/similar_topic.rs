@@ -58,7 +58,7 @@ fn created_similar_topic(search: &ProblemSearch<'_>, story: &RunStory<'_>) -> Op
 
     let mut candidates = created.iter().filter(|topic| requested.contains(topic));
     let (topic, near, origin) = candidates.find_map(|&topic| {
-        let mut others = search.topic_names.alike(topic).into_iter();
+        let mut others = search.topic_names.similar_to(topic).into_iter();
         let near = others.find(|other| !requested.iter().any(|name| name == other))?;
         if was_auto_created(snapshot, topic)? {
             return Some((topic, near, "was created automatically"));

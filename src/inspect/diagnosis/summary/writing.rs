@@ -9,7 +9,7 @@ use klar_model::amounts::pluralize;
 use klar_model::{SCHEMAS_TOPIC, TopicSnapshot, TransactionState, TransferDirection, WaitReason};
 
 use super::{MAX_NAMED, SummaryEvidence, grouped, name_list};
-use crate::problems::near_name::{NearNames, suggestion};
+use crate::problems::near_name::{MisspellingIndex, suggestion};
 use crate::problems::topics::was_auto_created;
 
 pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
@@ -42,7 +42,7 @@ pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         ));
     }
 
-    let near_names = NearNames::new(names);
+    let topic_names = MisspellingIndex::new(names);
     let (mut empty, mut unused) = (Vec::new(), Vec::new());
     for topic in &topics {
         if evidence
@@ -61,7 +61,7 @@ pub(super) fn topic_lines(evidence: &SummaryEvidence<'_>) -> Vec<String> {
         );
         if was_auto_created(snapshot, name) == Some(true) {
             line += " It was created automatically.";
-            if let Some(near) = near_names.alike(name).first() {
+            if let Some(near) = topic_names.similar_to(name).first() {
                 line += &format!(" Did you mean {near}?");
             }
         } else if writes.is_none() {
