@@ -29,7 +29,7 @@ pub mod inspect {
     pub use klar_model::{
         Acks, AutoOffsetReset, BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState,
         ClassicAssignor, ColumnUse, Command, CommandId, CommandOutcome, CommandSuccess, CommitWhen,
-        Compression, ConsumerMode, ConsumerPlan, DateOrder, Durability, EndTransaction,
+        Compression, ConsumerMode, ConsumerPlan, DateConvention, Durability, EndTransaction,
         ExportDecoding, ExportEnd, ExportPlan, ExportRequest, Failure, FailureKind, FailureName,
         FileFormat, FileReadSettings, ImportColumn, ImportPlan, InjectedFault, InjectionRule,
         InjectionSchedule, Isolation, MemberPlan, MemberProtocol, NamedPartition, PartitionBy,

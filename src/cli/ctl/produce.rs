@@ -25,7 +25,7 @@ use klar_files::{
     RecordPreparer, SchemaFieldNames, parse_file_format, parse_separator,
 };
 use klar_model::{
-    Acks, ColumnUse, Compression, DateOrder, FileFormat, FileReadSettings, FormatChoice,
+    Acks, ColumnUse, Compression, DateConvention, FileFormat, FileReadSettings, FormatChoice,
     ImportPlan, KeyHashChoice, KeyPlacement, PartitionBy, ProducerSettings, TRANSACTION_TIMEOUT_MS,
     WriteChoice, one_line, shell_word,
 };
@@ -199,8 +199,8 @@ struct FileParsingArguments {
     #[arg(long = "ignore-column", value_name = "COLUMN", requires = "file")]
     ignored_columns: Vec<String>,
     /// What comes first in dates such as 01/02/2024: day-first or month-first; for a spreadsheet's days such as 46053, since-1900 or since-1904 [default: detected]
-    #[arg(long, value_name = "ORDER", value_parser = parse_enum::<DateOrder>, requires = "file")]
-    date_order: Option<DateOrder>,
+    #[arg(long, value_name = "ORDER", value_parser = parse_enum::<DateConvention>, requires = "file")]
+    date_order: Option<DateConvention>,
     /// What marks the decimals in numbers such as 1.250: point or comma [default: detected]
     #[arg(long, value_name = "MARK", value_parser = klar_files::parse_decimal_mark, requires = "file")]
     decimal_mark: Option<char>,
@@ -517,8 +517,8 @@ mod tests {
     #[test]
     fn enum_values_are_parsed_as_help_spells_them() {
         assert_eq!(
-            parse_enum::<DateOrder>("day-first"),
-            Ok(DateOrder::DayFirst)
+            parse_enum::<DateConvention>("day-first"),
+            Ok(DateConvention::DayFirst)
         );
         assert_eq!(parse_enum::<Compression>("LZ4"), Ok(Compression::Lz4));
         assert!(

@@ -9,7 +9,7 @@ use klar_files::{
     ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, SchemaFieldNames,
     TimeWarnings, exact_record, exact_zone_note, reader_by_name,
 };
-use klar_model::{Compression, DateOrder, FileReadSettings};
+use klar_model::{Compression, DateConvention, FileReadSettings};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
@@ -57,10 +57,10 @@ impl RecordsFileOptions {
     fn read_options(&self) -> Result<FileReadOptions, String> {
         let date_order = match self.date_order.as_deref() {
             None => None,
-            Some("day-first") => Some(DateOrder::DayFirst),
-            Some("month-first") => Some(DateOrder::MonthFirst),
-            Some("since-1900") => Some(DateOrder::Since1900),
-            Some("since-1904") => Some(DateOrder::Since1904),
+            Some("day-first") => Some(DateConvention::DayFirst),
+            Some("month-first") => Some(DateConvention::MonthFirst),
+            Some("since-1900") => Some(DateConvention::Since1900),
+            Some("since-1904") => Some(DateConvention::Since1904),
             Some(_) => {
                 return Err("date_order must be \"day-first\" or \"month-first\", or for a spreadsheet's days \"since-1900\" or \"since-1904\"".into());
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, DateConvention, FileFormat, FileReadSettings, ImportColumn};
 
 use super::scan::FileScan;
 use super::{FileInput, FormatSample, RecordFormatError, SchemaFieldNames};
@@ -136,7 +136,7 @@ impl FileReadOptions {
 impl FileScan<'_> {
     /// A sample that only shows the columns. Any date order will do, because ambiguous dates may be about to become text.
     pub fn probe(&mut self, schema: &SchemaFieldNames) -> Result<FormatSample, RecordFormatError> {
-        let order = self.reading.date_order.replace(DateOrder::DayFirst);
+        let order = self.reading.date_order.replace(DateConvention::DayFirst);
         let found = self.sample(schema);
         self.reading.date_order = order;
         found

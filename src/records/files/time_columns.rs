@@ -11,7 +11,7 @@ use klar_base::typed_time::{
     PLAUSIBLE_MS, ParsedTime, TimeAssumption, TimeComponents, TimeParseError, TimeParser,
     is_bare_number,
 };
-use klar_model::{CellHabit, DateOrder};
+use klar_model::{CellHabit, DateConvention};
 use klar_protocol::records::NO_TIMESTAMP;
 
 use super::{ReadSetting, RecordFormatError, excerpt};
@@ -51,7 +51,7 @@ pub enum NumericTimes {
 /// Parses the times of one file.
 #[derive(Debug, Clone)]
 pub struct DateParser {
-    pub order: Option<DateOrder>,
+    pub order: Option<DateConvention>,
     pub zone: TimeZone,
     pub numbers: NumericTimes,
 }
@@ -66,7 +66,7 @@ impl DateParser {
 
     /// `zone` is a name such as `Europe/Berlin`.
     pub fn new(
-        order: Option<DateOrder>,
+        order: Option<DateConvention>,
         zone: Option<&str>,
     ) -> Result<DateParser, RecordFormatError> {
         let zone = match zone {
@@ -119,9 +119,9 @@ impl DateParser {
 
         let parser = TimeParser {
             is_day_first: match self.order {
-                Some(DateOrder::DayFirst) => Some(true),
-                Some(DateOrder::MonthFirst) => Some(false),
-                Some(DateOrder::Since1900 | DateOrder::Since1904) | None => None,
+                Some(DateConvention::DayFirst) => Some(true),
+                Some(DateConvention::MonthFirst) => Some(false),
+                Some(DateConvention::Since1900 | DateConvention::Since1904) | None => None,
             },
             ..TimeParser::in_zone(self.zone.clone())
         };
@@ -138,9 +138,9 @@ impl DateParser {
             return Ok(None);
         };
         let epoch = match self.order {
-            Some(DateOrder::Since1900) => SERIAL_EPOCH_1900,
-            Some(DateOrder::Since1904) => SERIAL_EPOCH_1904,
-            Some(DateOrder::DayFirst | DateOrder::MonthFirst) | None => {
+            Some(DateConvention::Since1900) => SERIAL_EPOCH_1900,
+            Some(DateConvention::Since1904) => SERIAL_EPOCH_1904,
+            Some(DateConvention::DayFirst | DateConvention::MonthFirst) | None => {
                 let why = "counts a spreadsheet's days, usually since 1900 but in some workbooks since 1904";
                 let error = RecordFormatError::new(text, why, "choose since-1900 or since-1904");
                 return Err(error.settled_by(ReadSetting::DateOrder));
@@ -185,7 +185,8 @@ impl DateParser {
             };
             dates.parse_record_timestamp(text).is_ok()
         };
-        !self.is_implausible(text) && (reads(DateOrder::DayFirst) || reads(DateOrder::MonthFirst))
+        !self.is_implausible(text)
+            && (reads(DateConvention::DayFirst) || reads(DateConvention::MonthFirst))
     }
 
     /// Whether the text is a time that needs no assumption.
@@ -302,7 +303,7 @@ pub fn habit_of(text: &str) -> Option<CellHabit> {
 /// Fails if the dates are ambiguous or contradict each other. The error's line is the date's index among them.
 pub fn find_order<'a>(
     texts: impl Iterator<Item = &'a str>,
-) -> Result<Option<DateOrder>, RecordFormatError> {
+) -> Result<Option<DateConvention>, RecordFormatError> {
     let (mut found, mut open) = (None, None);
     for (at, text) in (0..).zip(texts) {
         let Some((first, second)) = components(text).and_then(|written| written.ambiguous_pair)
@@ -310,8 +311,8 @@ pub fn find_order<'a>(
             continue;
         };
         let order = match (first > 12, second > 12) {
-            (true, _) => DateOrder::DayFirst,
-            (_, true) => DateOrder::MonthFirst,
+            (true, _) => DateConvention::DayFirst,
+            (_, true) => DateConvention::MonthFirst,
             _ => {
                 let ambiguous = || error_for(text, TimeParseError::AmbiguousOrder).at(at);
                 open = open.or((first != second).then(ambiguous));

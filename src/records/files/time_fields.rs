@@ -10,7 +10,8 @@ use jiff::tz::TimeZone;
 use klar_base::typed_time::{is_bare_number, lacks_zone};
 use klar_decode::is_placeholder_year;
 use klar_model::{
-    CellHabit, ColumnUse, DateOrder, FieldPath, FileFormat, FileReadSettings, PathStep, RecordPart,
+    CellHabit, ColumnUse, DateConvention, FieldPath, FileFormat, FileReadSettings, PathStep,
+    RecordPart,
 };
 use klar_schema::{CellType, SchemaColumn, protobuf_camel_case};
 
@@ -47,8 +48,8 @@ impl TimeFieldReader {
     /// Takes the order on which the whole file's dates with these names agree.
     pub fn follow_survey(&mut self, reading: &FileReadSettings, is_time: impl Fn(&str) -> bool) {
         let orders = [
-            (CellHabit::DayFirst, DateOrder::DayFirst),
-            (CellHabit::MonthFirst, DateOrder::MonthFirst),
+            (CellHabit::DayFirst, DateConvention::DayFirst),
+            (CellHabit::MonthFirst, DateConvention::MonthFirst),
         ];
         let survey = reading.survey.as_ref();
         let shown = survey.and_then(|survey| survey.only_one_of(orders, is_time));

@@ -50,7 +50,7 @@ pub struct ImportColumn {
 /// Which number of a date such as 01/02/2024 is the month, or from when a spreadsheet counts its days.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum DateOrder {
+pub enum DateConvention {
     DayFirst,
     MonthFirst,
     #[serde(rename = "since_1900")]
@@ -73,7 +73,7 @@ pub struct FileReadSettings {
     /// The columns of a table that stay text, even if the topic's JSON has another type there.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub text_columns: BTreeSet<String>,
-    pub date_order: Option<DateOrder>,
+    pub date_order: Option<DateConvention>,
     /// The time zone for timestamps without one, such as `Europe/Berlin`. The default is UTC.
     pub time_zone: Option<String>,
     /// `.` or `,`, for numbers such as 1.250.

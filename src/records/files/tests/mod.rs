@@ -13,7 +13,7 @@ mod templates;
 mod times;
 mod whole_file;
 
-use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, DateConvention, FileFormat, FileReadSettings, ImportColumn};
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn sampled_whole(name: &str, file: &[u8]) -> FormatSample {
     sample.unwrap_or_else(|wrong| panic!("{name}: {wrong}"))
 }
 
-fn with_date_order(order: DateOrder) -> FileReadOptions {
+fn with_date_order(order: DateConvention) -> FileReadOptions {
     let mut options = FileReadOptions::default();
     options.reading.date_order = Some(order);
     options

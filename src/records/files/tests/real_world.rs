@@ -339,17 +339,17 @@ fn dates_are_read_as_people_write_them() {
         assert_eq!(ms(text, None), expected, "{text}");
     }
     assert_eq!(
-        ms("01/02/2026", Some(DateOrder::DayFirst)),
+        ms("01/02/2026", Some(DateConvention::DayFirst)),
         Some(1_769_904_000_000)
     );
     assert_eq!(
-        ms("01/02/2026", Some(DateOrder::MonthFirst)),
+        ms("01/02/2026", Some(DateConvention::MonthFirst)),
         Some(1_767_312_000_000)
     );
     // Another row shows the order.
     let sample = sampled("r.csv", "key,value,time\na,b,01/02/2026\na,b,13/02/2026\n");
     assert_eq!(sample.records[0].timestamp_ms, Some(1_769_904_000_000));
-    assert_eq!(sample.reading.date_order, Some(DateOrder::DayFirst));
+    assert_eq!(sample.reading.date_order, Some(DateConvention::DayFirst));
     let wished = FileReadSettings {
         time_zone: Some("Europe/Berlin".to_owned()),
         ..FileReadSettings::default()

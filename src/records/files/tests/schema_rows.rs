@@ -198,7 +198,8 @@ fn the_date_of_a_spreadsheet_is_that_date_or_is_refused() {
     let date = r#"{"type":"int","logicalType":"date"}"#;
     for encoders in encoders(&[("date", date)]) {
         for file in ["date\n46386\n", r#"{"date":46386}"#] {
-            let (record, _) = import_with(with_date_order(DateOrder::Since1900), &encoders, file);
+            let (record, _) =
+                import_with(with_date_order(DateConvention::Since1900), &encoders, file);
             assert_eq!(record, r#"null = {"date":"2026-12-30"}"#, "{file}");
         }
     }

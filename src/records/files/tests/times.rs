@@ -55,12 +55,12 @@ fn serial_numbers_of_a_spreadsheet_are_dates_once_their_first_day_is_named() {
     ] {
         let input = || FileInput::from_bytes("r.csv", file.as_bytes());
         let read = |order| first_time(&with_date_order(order).sample_file(&input()).unwrap());
-        let (ms, notes) = read(DateOrder::Since1900);
+        let (ms, notes) = read(DateConvention::Since1900);
         assert_eq!(ms, Some(expected), "{file}");
         assert!(notes.contains("are read as UTC"), "{notes}");
 
         let later = Some(expected + DAYS_FROM_1900_TO_1904_MS);
-        assert_eq!(read(DateOrder::Since1904).0, later, "{file}");
+        assert_eq!(read(DateConvention::Since1904).0, later, "{file}");
 
         let error = FileReadOptions::default().sample_file(&input()).err();
         assert_eq!(
@@ -102,7 +102,7 @@ fn a_chosen_column_says_how_it_is_read() {
         ..FileReadOptions::default()
     };
     options.reading.time_zone = Some("Europe/Berlin".to_owned());
-    options.reading.date_order = Some(DateOrder::Since1900);
+    options.reading.date_order = Some(DateConvention::Since1900);
 
     for (cell, expected, note) in [
         ("1769860800", NOON, "seconds since 1970: 2026-01-31 13:00"),

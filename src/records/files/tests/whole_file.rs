@@ -115,7 +115,7 @@ fn late_rows_decide_how_earlier_dates_are_read() {
 fn a_late_serial_number_is_a_date_only_if_its_first_day_is_named() {
     for rows in [3, MANY] {
         let file = file("date,text\n", ",@\n", rows, b"46054,a\n");
-        let records = import("r.csv", &file, &with_date_order(DateOrder::Since1900)).unwrap();
+        let records = import("r.csv", &file, &with_date_order(DateConvention::Since1900)).unwrap();
         assert_eq!(records[0].timestamp_ms, None);
         assert_eq!(records[rows].timestamp_ms, Some(1_769_904_000_000));
 

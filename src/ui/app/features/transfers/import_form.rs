@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use klar_files::import::{KEEP_FOREVER, TopicLimits};
 use klar_files::{BASE64_SUFFIX, SINGLE_COLUMN_USES};
 use klar_model::{
-    ClusterSnapshot, ColumnUse, Command, DateOrder, FileFormat, FileReadSettings, ImportColumn,
-    ImportPlan, ProducerSettings,
+    ClusterSnapshot, ColumnUse, Command, DateConvention, FileFormat, FileReadSettings,
+    ImportColumn, ImportPlan, ProducerSettings,
 };
 use klar_widgets::typed_number::parse_number;
 
@@ -74,7 +74,7 @@ impl ImportForm {
         self.overrides.text_columns.clear();
     }
 
-    pub fn set_date_order(&mut self, order: DateOrder) {
+    pub fn set_date_order(&mut self, order: DateConvention) {
         self.overrides.date_order = Some(order);
     }
 

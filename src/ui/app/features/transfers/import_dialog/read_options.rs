@@ -2,7 +2,7 @@
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 use klar_files::FormatSample;
-use klar_model::{CellHabit, ColumnUse, DateOrder, FileFormat, FileReadSettings};
+use klar_model::{CellHabit, ColumnUse, DateConvention, FileFormat, FileReadSettings};
 use klar_widgets as widgets;
 use klar_widgets::theme::size;
 
@@ -23,11 +23,11 @@ const SEPARATORS: [(char, &str); 5] = [
     (' ', "Space"),
 ];
 
-const DATE_ORDERS: [(DateOrder, &str); 4] = [
-    (DateOrder::DayFirst, "Day first"),
-    (DateOrder::MonthFirst, "Month first"),
-    (DateOrder::Since1900, "Since 1900"),
-    (DateOrder::Since1904, "Since 1904"),
+const DATE_ORDERS: [(DateConvention, &str); 4] = [
+    (DateConvention::DayFirst, "Day first"),
+    (DateConvention::MonthFirst, "Month first"),
+    (DateConvention::Since1900, "Since 1900"),
+    (DateConvention::Since1904, "Since 1904"),
 ];
 
 const DECIMAL_MARKS: [(char, &str); 2] = [('.', "Decimal point"), (',', "Decimal comma")];
