@@ -171,7 +171,7 @@ impl WriteQueue {
     pub fn add_creation_note(&mut self, finished: &mut CommandResult) {
         let note = self.creation_notes.remove(&finished.id);
         if let Ok(done) = &mut finished.result {
-            done.time_warnings.extend(note);
+            done.write_notes.extend(note);
         }
     }
 
@@ -364,7 +364,7 @@ fn dry_run(request: WriteRequest, preparer: &RecordPreparer) -> Result<CommandSu
     };
     Ok(CommandSuccess {
         sentence: format!("{records} would be written to {topic}."),
-        time_warnings: notes.counted(),
+        write_notes: notes.counted(),
         ..CommandSuccess::default()
     })
 }

@@ -102,9 +102,10 @@ async fn check_and_write(
         }
 
         let mut retention_note = prepare_topic(context, request, &limits, &checked).await?;
+        let mut write_notes = std::mem::take(&mut checked.time_warnings);
         if is_piped_batch(plan_of(request)) {
             // `klar ctl` replaces the batches' sentences with a summary, which would drop the note.
-            checked.time_warnings.extend(retention_note.take());
+            write_notes.extend(retention_note.take());
         }
         let chunks = file.into_checked_chunks()?;
         let driver = context.driver().await?.in_cluster_time();
@@ -114,7 +115,7 @@ async fn check_and_write(
         import.checked_records = checked.records;
         import.producer.set_key_hash(preparer.hash());
         let note = checked.timestamp_warning(&limits).or(retention_note);
-        let ready = (import, driver, chunks, limits, note, checked.time_warnings);
+        let ready = (import, driver, chunks, limits, note, write_notes);
         Ok::<_, Failure>(ControlFlow::Continue(ready))
     };
     let opened = tokio::select! {
@@ -125,7 +126,7 @@ async fn check_and_write(
         }
         opened = opened => opened,
     };
-    let (mut import, driver, chunks, limits, timestamp_note, time_warnings) = match opened {
+    let (mut import, driver, chunks, limits, timestamp_note, write_notes) = match opened {
         Ok(ControlFlow::Continue(ready)) => ready,
         Ok(ControlFlow::Break(forecast)) => return TransferResult::Complete(forecast),
         Err(failure) => return TransferResult::Failed(failure),
@@ -141,7 +142,7 @@ async fn check_and_write(
         None => import.into_result(writes),
     };
     if let TransferResult::Complete(done) = &mut result {
-        done.time_warnings = time_warnings;
+        done.write_notes = write_notes;
     } else if let TransferResult::Failed(failure) = &mut result
         && limits.is_created_by_write()
         && let Ok(later) = context.snapshot().await
@@ -248,7 +249,7 @@ async fn forecast(
     }
     Ok(CommandSuccess {
         sentence: checked.forecast(plan, limits).join(" "),
-        time_warnings: checked.time_warnings,
+        write_notes: checked.time_warnings,
         ..CommandSuccess::default()
     })
 }

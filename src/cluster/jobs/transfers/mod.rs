@@ -359,12 +359,9 @@ impl RunningTransfers {
             snapshot.already_sent.clone_from(&writes.already_sent);
         }
         snapshot.outcome = match &result {
-            Ok(done) => [
-                std::slice::from_ref(&done.sentence),
-                &done.time_warnings[..],
-            ]
-            .concat()
-            .join(" "),
+            Ok(done) => [std::slice::from_ref(&done.sentence), &done.write_notes[..]]
+                .concat()
+                .join(" "),
             Err(failure) => failure.sentence(),
         };
         if has_file && !is_dry_run {

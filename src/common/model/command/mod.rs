@@ -536,9 +536,10 @@ pub struct CommandSuccess {
     /// What an export has left out. The sentence says it too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<super::ReadOmission>,
-    /// The times of an import that are implausible, or whose zone was assumed. The sentence does not have them.
+    /// What the sentence of a write leaves out: warnings about its times, and the retention of a topic that it created.
+    #[serde(rename = "time_warnings")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub time_warnings: Vec<String>,
+    pub write_notes: Vec<String>,
     /// What became of the records of a command that writes some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes: Option<Box<super::WriteCounts>>,
