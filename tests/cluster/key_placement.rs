@@ -145,6 +145,28 @@ fn a_tombstone_is_refused_if_only_the_oldest_records_show_that_the_topic_has_gro
 }
 
 #[test]
+fn old_records_without_a_key_raise_no_doubt_about_a_tombstone() {
+    let klar = Klar::with(&["--ephemeral", "--port", "0"]);
+    ctl(&klar, "topics create users --partitions 3");
+
+    // If a missing key were hashed as an empty one, two of these would seem misplaced.
+    for partition in 0..3 {
+        let options = format!("--value v --partition {partition}");
+        ctl(&klar, &format!("produce users {options}"));
+    }
+    assert!(import(&klar, "users").0);
+    let options = "--config cleanup.policy=compact --yes";
+    ctl(&klar, &format!("topics alter users {options}"));
+
+    // These push the old key out of the sample, so that the oldest records decide.
+    ctl(&klar, "produce users --key new-{n} --value v --count 6000");
+
+    let home = KeyHash::Murmur2.partition(b"c-23", 3).unwrap();
+    let deleted = ctl(&klar, "produce users --key c-23 --tombstone");
+    assert!(deleted.contains(&format!("users-{home}")), "{deleted}");
+}
+
+#[test]
 fn without_a_hash_auto_writes_only_the_keys_that_the_topic_has() {
     let klar = with_topic("--partition-column turn");
     let before = partitions_by_key(&klar, "users");
