@@ -154,13 +154,14 @@ fn settings_are_found_by_name_and_say_whether_they_were_set() {
     let mut window = page(&healthy(orders(), 3, 3), BrokerId(1));
     window.get_by_label("Config").click();
     window.run();
-    window.get_by_label("num.partitions: 3, set");
+    let changed = "broker.session.timeout.ms: 9000, set";
+    window.get_by_label(changed);
     window.key_press(Key::Slash);
     window.run();
-    window.get_by_label("Filter configs").type_text("lag");
+    window.get_by_label("Filter configs").type_text("insync");
     window.run();
-    window.get_by_label("replica.lag.time.max.ms: 10000, default");
-    assert!(window.query_by_label("num.partitions: 3, set").is_none());
+    window.get_by_label("min.insync.replicas: 1, default");
+    assert!(window.query_by_label(changed).is_none());
 }
 
 #[test]

@@ -782,9 +782,8 @@ fn a_preferred_leader_that_does_not_lead_is_explained() {
         ("false", "enable is off"),
     ] {
         stage.after(1, |snapshot| {
-            let second = three_brokers::broker(&snapshot.brokers[0], 3);
-            let first = three_brokers::broker(&snapshot.brokers[0], 1);
-            snapshot.brokers = vec![first, second];
+            let brokers = [1, 3].map(|id| three_brokers::running_broker(&snapshot.brokers[0], id));
+            snapshot.brokers = brokers.into();
             snapshot.brokers[0].settings = vec![
                 ("auto.leader.rebalance.enable".into(), enabled.into(), false),
                 (

@@ -122,9 +122,8 @@ fn apply_command(snapshot: &mut ClusterSnapshot, command: &Command) {
         Command::ResumeTime => snapshot.pace.paused = false,
         Command::AddBroker => {
             let next = snapshot.brokers.len() as i32 + 1;
-            snapshot
-                .brokers
-                .push(three_brokers::broker(&snapshot.brokers[0].clone(), next));
+            let added = three_brokers::running_broker(&snapshot.brokers[0], next);
+            snapshot.brokers.push(added);
         }
         Command::CutLink { from, to, .. } => snapshot.links.push(cut_link(*from, *to)),
         Command::HealLinks => snapshot.links.clear(),
@@ -354,8 +353,9 @@ fn a_kill_moves_no_other_brokers_button() {
     let fixture = Fixture::shop();
     let healthy = |fixture: &Fixture, state: BrokerState| {
         fixture.edit(move |snapshot| {
-            let first = snapshot.brokers[0].clone();
-            snapshot.brokers = [1, 3, 4].map(|id| three_brokers::broker(&first, id)).into();
+            let brokers =
+                [1, 3, 4].map(|id| three_brokers::running_broker(&snapshot.brokers[0], id));
+            snapshot.brokers = brokers.into();
             snapshot.brokers[2].state = state.clone();
         });
     };

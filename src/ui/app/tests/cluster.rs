@@ -15,7 +15,7 @@ use crate::tests::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, state,
 };
 use crate::tests::live_window::LiveWindow;
-use crate::tests::three_brokers::{self, DEAD};
+use crate::tests::three_brokers::{self, DEAD, running_broker};
 
 pub fn show(window: &mut Window) {
     window.state_mut().state_mut().go_to(ViewKey::Cluster);
@@ -41,8 +41,8 @@ pub fn healthy_with(
     let fixture = Fixture::new(topics);
     fixture.edit(move |snapshot| {
         let first = snapshot.brokers[0].clone();
-        snapshot.brokers = (1..=brokers).map(|id| running(&first, id)).collect();
-        snapshot.quorum = Some(three_brokers::quorum());
+        snapshot.brokers = (1..=brokers).map(|id| running_broker(&first, id)).collect();
+        snapshot.quorum = Some(quorum(snapshot.controller));
         snapshot.bootstrap = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094".into();
         for topic in &mut snapshot.topics {
             let topic = Arc::make_mut(topic);
@@ -82,14 +82,15 @@ fn connect(snapshot: &mut ClusterSnapshot, brokers: i32) {
     });
 }
 
-fn running(first: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
-    let mut broker = three_brokers::broker(first, id);
-    broker.state = BrokerState::Running;
-    broker.registration = broker.registration.map(|one| RegistrationSnapshot {
-        fenced: false,
-        ..one
-    });
-    broker
+/// The recorded quorum, led by the fixture's controller.
+fn quorum(leader: Option<BrokerId>) -> QuorumSnapshot {
+    let recorded = three_brokers::before_failure().quorum.clone();
+    QuorumSnapshot {
+        leader,
+        // Their deadlines are times of the recording.
+        sessions: Vec::new(),
+        ..recorded.unwrap()
+    }
 }
 
 /// Assigns a partition's replicas to brokers round-robin, all fully caught up.

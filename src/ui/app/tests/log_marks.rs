@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Key, Shape};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
-use klar_base::ids::Offset;
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{ClusterSnapshot, PartitionSnapshot};
 use klar_widgets::theme::{ColorTheme, marks};
 
@@ -13,7 +13,7 @@ use crate::tests::groups::{commit, group};
 use crate::tests::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, open, selected, shows,
 };
-use crate::tests::three_brokers::{broker, spread};
+use crate::tests::three_brokers::after_failure;
 
 const FLAG: &str = "Flag of billing in partition 0: offset ";
 
@@ -24,8 +24,7 @@ fn log(snapshot: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
 /// One partition on three brokers, of which the second is dead. `billing` is three records behind.
 fn replicated(records: i64, change: impl Fn(&mut PartitionSnapshot) + 'static) -> Fixture {
     Fixture::new(vec![fake_topic("orders", 1, 8, 0.0)]).with_groups(move |snapshot| {
-        let first = snapshot.brokers[0].clone();
-        snapshot.brokers = (1..=3).map(|id| broker(&first, id)).collect();
+        snapshot.brokers.clone_from(&after_failure().brokers);
         Arc::make_mut(&mut snapshot.topics[0]).replication_factor = 3;
 
         let partition = log(snapshot);
@@ -35,13 +34,31 @@ fn replicated(records: i64, change: impl Fn(&mut PartitionSnapshot) + 'static) -
             partition.high_watermark,
             partition.log_end,
         ] = [Offset(records); 3];
-        spread(partition, 3);
+        use_recorded_replicas(partition);
         change(partition);
 
         let mut billing = group("billing", Vec::new());
         commit(snapshot, &mut billing, "orders", |_| 3);
         snapshot.groups = vec![Arc::new(billing)];
     })
+}
+
+/// Gives a partition the replicas of the recorded `orders-0`, shortened to its own length.
+fn use_recorded_replicas(partition: &mut PartitionSnapshot) {
+    let recorded = after_failure()
+        .partition("orders", PartitionIndex(0))
+        .unwrap();
+    partition.leader_epoch = recorded.leader_epoch;
+    partition.epochs.clone_from(&recorded.epochs);
+    partition.isr.clone_from(&recorded.isr);
+    partition.replicas.clone_from(&recorded.replicas);
+
+    for replica in &mut partition.replicas {
+        replica.log_end = Offset(replica.log_end.0 * partition.log_end.0 / recorded.log_end.0);
+        replica.high_watermark = replica.log_end;
+        replica.synced = None;
+        replica.leader_appends = None;
+    }
 }
 
 /// The follower lacks the two newest records.

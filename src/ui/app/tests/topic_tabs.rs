@@ -265,7 +265,7 @@ fn a_topic_s_page_outlasts_a_restart_of_all_brokers_but_not_its_deletion() {
 
     fixture.edit(|snapshot| {
         snapshot.topics.retain(|topic| topic.name != "orders");
-        snapshot.brokers[0] = three_brokers::broker(&snapshot.brokers[0], 1);
+        snapshot.brokers[0] = three_brokers::running_broker(&snapshot.brokers[0], 1);
     });
     a_second_later(&mut window);
     assert_eq!(state(&mut window).location.open_topic, None);

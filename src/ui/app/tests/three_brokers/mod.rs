@@ -4,112 +4,18 @@
 mod scenario;
 
 use egui_kittest::kittest::Queryable;
-use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::*;
 use klar_widgets::topic_diagram::ZoomRequest;
 
-pub use self::scenario::{DEAD, keep_only_topic, moved_partition, outage_text, shop, shop_with};
+pub use self::scenario::{
+    DEAD, after_failure, before_failure, keep_only_topic, moved_partition, outage_text,
+    running_broker, shop, shop_with,
+};
 use crate::context::state::{DialogKind, SelectedItem, TopicTab};
 use crate::features::overview::request_zoom;
 use crate::tests::fixture::Fixture;
 use crate::tests::harness::{SIZES, Window, check_themes_and_sizes, open, state};
-
-pub fn broker(first: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
-    let dead = BrokerId(id) == DEAD;
-    BrokerSnapshot {
-        id: BrokerId(id),
-        port: 9091 + u16::try_from(id).unwrap(),
-        state: if dead {
-            BrokerState::Killed
-        } else {
-            BrokerState::Running
-        },
-        registration: Some(RegistrationSnapshot {
-            broker: BrokerId(id),
-            epoch: BrokerEpoch(11 + i64::from(id) * 2),
-            fenced: dead,
-            in_controlled_shutdown: false,
-        }),
-        settings: with_long_session_timeout(first),
-        ..first.clone()
-    }
-}
-
-/// The settings of a broker with a longer session timeout.
-fn with_long_session_timeout(first: &BrokerSnapshot) -> Vec<(String, String, bool)> {
-    let mut settings = first.settings.clone();
-    for (name, value, is_default) in &mut settings {
-        if name == "broker.session.timeout.ms" {
-            (*value, *is_default) = ("9000".into(), false);
-        }
-    }
-    settings
-}
-
-pub fn spread(partition: &mut PartitionSnapshot, factor: i16) {
-    let on = |nth: i32| BrokerId(1 + (partition.index.0 + nth) % 3);
-    let replicas: Vec<BrokerId> = (0..i32::from(factor)).map(on).collect();
-    let living = replicas.iter().copied().filter(|id| *id != DEAD);
-    partition.isr = match factor {
-        1 => replicas.clone(),
-        _ => living.clone().collect(),
-    };
-    partition.leader = living.clone().next();
-    if replicas[0] == DEAD && partition.leader.is_some() {
-        partition.leader_epoch = LeaderEpoch(5);
-    }
-    let died_at = partition.log_end.0 * 95 / 100;
-    partition.replicas = replicas
-        .iter()
-        .map(|id| ReplicaSnapshot {
-            from_files: *id == DEAD,
-            log_start: partition.log_start,
-            log_end: if *id == DEAD {
-                Offset(died_at)
-            } else {
-                partition.log_end
-            },
-            high_watermark: if *id == DEAD {
-                Offset::NONE
-            } else {
-                partition.high_watermark
-            },
-            leader_epoch: partition.leader_epoch,
-            size: Some(LogSize::of(partition)),
-            in_sync: partition.isr.contains(id),
-            in_maximal_isr: *id != DEAD,
-            caught_up_ms: (*id != DEAD && Some(*id) != partition.leader).then_some(0),
-            state: match *id {
-                DEAD => ReplicaState::Offline,
-                id if Some(id) == partition.leader => ReplicaState::Leader,
-                _ => ReplicaState::Follower,
-            },
-            ..ReplicaSnapshot::unknown(*id)
-        })
-        .collect();
-}
-
-pub fn quorum() -> QuorumSnapshot {
-    QuorumSnapshot {
-        leader: Some(BrokerId(1)),
-        epoch: LeaderEpoch(8),
-        high_watermark: Offset(118),
-        log_end: Offset(118),
-        log_start: Offset(0),
-        snapshot: None,
-        sessions: Vec::new(),
-        replicas: (1..=3)
-            .map(|id| QuorumReplica {
-                broker: BrokerId(id),
-                voter: true,
-                log_end: Offset(if BrokerId(id) == DEAD { 101 } else { 118 }),
-                lag: Some(if BrokerId(id) == DEAD { 17 } else { 0 }),
-                fetched_ms: Some(120),
-                caught_up_ms: Some(120),
-            })
-            .collect(),
-    }
-}
 
 pub fn log_of(window: &mut Window, topic: &str, selected: SelectedItem) {
     let state = window.state_mut().state_mut();

@@ -1,7 +1,7 @@
 //! A recorded shop on three brokers, of which the second was killed a few seconds ago. Broker 1 lags in `orders-1`, and
 //! broker 3 is out of sync in `payments-0`. `clicks` has one replica of each partition.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_cluster::ClusterConfig;
@@ -24,13 +24,18 @@ const TOPICS: [(&str, i32, i16, i64); 4] = [
     ("payments", 2, 3, 100),
 ];
 
-static SNAPSHOT: LazyLock<ClusterSnapshot> = LazyLock::new(|| {
+struct FailureSnapshots {
+    before: Arc<ClusterSnapshot>,
+    after: ClusterSnapshot,
+}
+
+static SNAPSHOTS: LazyLock<FailureSnapshots> = LazyLock::new(|| {
     let mut shop = ServiceCluster::on(start_cluster());
     shop.start(Service::new("checkout"));
     let cluster = &shop.cluster;
 
     outrun_follower(cluster, "payments", 0, "broker-3", 30);
-    cluster.skip_until("a smaller ISR", |now| {
+    let before = cluster.skip_until("a smaller ISR", |now| {
         log(now, "payments", 0).isr.len() == 2
     });
 
@@ -43,7 +48,7 @@ static SNAPSHOT: LazyLock<ClusterSnapshot> = LazyLock::new(|| {
 
     cluster.source.set_focus(focus(&cluster.snapshot()));
     outrun_follower(cluster, "orders", 1, "broker-1", 3);
-    let mut snapshot = shop.wait_until("the lag, the files and the records", |now| {
+    let mut after = shop.wait_until("the lag, the files and the records", |now| {
         let replica = |broker| log(now, "orders", 1).replica(broker).unwrap();
         replica(BrokerId(1)).caught_up_ms > Some(1_500)
             && replica(DEAD).from_files
@@ -51,15 +56,15 @@ static SNAPSHOT: LazyLock<ClusterSnapshot> = LazyLock::new(|| {
     });
 
     // A note on a record that was sent by hand would replace the report of the failover.
-    snapshot.topic_events.clear();
+    after.topic_events.clear();
 
     // Without the rules, the followers are slow for a reason that klar does not know.
-    snapshot.injections.clear();
-    snapshot.events.retain(|event| {
+    after.injections.clear();
+    after.events.retain(|event| {
         use EventKind::{InjectionAdded, InjectionFired};
         !matches!(event.kind, InjectionAdded { .. } | InjectionFired { .. })
     });
-    snapshot
+    FailureSnapshots { before, after }
 });
 
 fn start_cluster() -> TestCluster {
@@ -170,8 +175,33 @@ fn focus(snapshot: &ClusterSnapshot) -> SnapshotFocus {
     }
 }
 
+/// All three brokers are running.
+pub fn before_failure() -> &'static ClusterSnapshot {
+    &SNAPSHOTS.before
+}
+
+pub fn after_failure() -> &'static ClusterSnapshot {
+    &SNAPSHOTS.after
+}
+
+/// The recorded first broker under any id, with the start time and the log size of a fixture's broker.
+pub fn running_broker(of_fixture: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
+    let mut broker = before_failure().brokers[0].clone();
+    broker.id = BrokerId(id);
+    broker.registration.as_mut().unwrap().broker = broker.id;
+    broker.port = 9091 + u16::try_from(id).unwrap();
+    broker.started = of_fixture.started;
+    broker.log_bytes = of_fixture.log_bytes;
+
+    // A fixture has few enough settings for all of them to be on the screen.
+    broker
+        .settings
+        .retain(|(name, ..)| of_fixture.setting(name).is_some());
+    broker
+}
+
 pub fn shop() -> Fixture {
-    Fixture::recorded(SNAPSHOT.clone()).with_steady_writes()
+    Fixture::recorded(after_failure().clone()).with_steady_writes()
 }
 
 /// Like [`shop`], with a further change.
@@ -191,13 +221,13 @@ pub fn keep_only_topic(snapshot: &mut ClusterSnapshot, name: &str) {
 
 /// `orders-1`, which broker 3 has taken over.
 pub fn moved_partition() -> &'static PartitionSnapshot {
-    log(&SNAPSHOT, "orders", 1)
+    log(after_failure(), "orders", 1)
 }
 
 /// How long `orders-1` had no leader, such as `3.0 s`.
 pub fn outage_text() -> String {
     let time_of = |test: fn(&EventKind) -> bool| -> Time {
-        let mut events = SNAPSHOT.events.iter();
+        let mut events = after_failure().events.iter();
         events.find(|event| test(&event.kind)).unwrap().time
     };
     let killed = time_of(|kind| matches!(kind, EventKind::BrokerKilled { .. }));
