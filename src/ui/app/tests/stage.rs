@@ -26,7 +26,9 @@ use self::LearnerInput::{Click, Send};
 use crate::context::state::{PracticeRequest, ThemeChoice, UiState, ViewKey};
 use crate::features::lessons;
 use crate::features::lessons::active_lesson::ActiveLesson;
-use crate::features::lessons::state::{ALL_LESSONS, LessonController, begin_lesson, play_lesson};
+use crate::features::lessons::state::{
+    ALL_LESSONS, LessonController, LessonInput, begin_lesson, play_lesson,
+};
 use crate::tests::harness::{SIZES, save_screenshot, screen_text, screenshots_are_wanted};
 use crate::tests::legibility::problems;
 use crate::tests::lessons::first_answer;
@@ -197,7 +199,21 @@ impl LessonTaker {
     }
 
     fn click(&mut self, name: &str) {
+        self.click_when(name, |_| true);
+    }
+
+    /// A lesson takes no guess while a broker is missing, as one may be for a moment on a busy machine.
+    fn guess(&mut self, name: &str) {
+        self.click_when(name, |lessons| lessons.accepts(LessonInput::Guess(0)));
+        assert!(self.active().run.guessed().is_some(), "{name} was ignored");
+    }
+
+    fn click_when(&mut self, name: &str, is_ready: fn(&LessonController) -> bool) {
         self.wait(name, |learner| {
+            if !is_ready(learner.state().features.get::<LessonController>()) {
+                return false;
+            }
+
             let mut buttons = learner.live.window.query_all_by_role(Role::Button);
             let button = buttons.find(|button| {
                 let node = button.accesskit_node();
@@ -219,10 +235,9 @@ impl LessonTaker {
                 self.perform(*input);
             }
         }
-        // A broker that is fenced for a moment on a busy machine makes the window ignore a click.
-        while !self.active().run.step().is_task() && self.active().run.guessed().is_none() {
+        if !self.active().run.step().is_task() {
             let guess = first_answer(self.active());
-            self.click(&guess);
+            self.guess(&guess);
         }
         self.wait_for_phase(LessonPhase::Answered);
         self.save_screenshots("answer");
@@ -451,9 +466,7 @@ fn only_the_classic_group_waits_for_its_slow_member() {
     learner
         .live
         .wait_until("the rules", |now| now.injections.len() == 2);
-    while learner.active().run.guessed().is_none() {
-        learner.click("In both");
-    }
+    learner.guess("In both");
 
     learner
         .live

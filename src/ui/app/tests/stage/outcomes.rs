@@ -15,10 +15,8 @@ impl LessonTaker {
         set_motion_mode(&self.live.window.ctx, MotionMode::Full);
         self.wait_for_phase(LessonPhase::Asking);
         let asked_at = self.live.pinned.drawn().time;
-        while self.active().run.guessed().is_none() {
-            let guess = first_answer(self.active());
-            self.click(&guess);
-        }
+        let guess = first_answer(self.active());
+        self.guess(&guess);
         self.wait("a story or the result", |learner| {
             learner.state().story.is_some() || learner.active().run.phase() == LessonPhase::Answered
         });
