@@ -460,8 +460,11 @@ impl ClusterLink {
         blocking::wait(self.call(ClusterRequest::FinishStartup));
     }
 
-    /// Sets how long a published snapshot waits for a broker's report, for a test that must not see an earlier one.
-    #[doc(hidden)]
+    /// Sets how long each published snapshot waits for the brokers' reports; the default is 200 ms. A broker that has not
+    /// reported by then appears with its previous state.
+    ///
+    /// Raise it if current figures matter more than prompt snapshots, as on a busy machine. It has no effect on a remote
+    /// cluster.
     pub fn set_snapshot_timeout(&self, timeout: Duration) {
         blocking::wait(self.call(|ack| ClusterRequest::SnapshotTimeout(timeout, ack)));
     }
