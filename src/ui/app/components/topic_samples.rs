@@ -49,7 +49,7 @@ pub enum SampledTopicKeys {
     Ready(Arc<StoredKeys>, Arc<TypedKeyEncoder>),
 }
 
-/// When any of this changes, a sample no longer applies.
+/// A change in any of this outdates a sample.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct SampleBasis {
     /// The topic's id and its number of partitions.

@@ -5,16 +5,16 @@ use klar_model::*;
 use klar_query::topic_events::events_since;
 use klar_source::SnapshotSource as _;
 
+use crate::tests::cluster_window::ClusterWindow;
+use crate::tests::cluster_window::click;
 use crate::tests::harness::{shows, state};
-use crate::tests::live_window::LiveWindow;
-use crate::tests::live_window::click;
 use crate::tests::overview::open_live;
 
 const NINE_READ: &str = r#"topic = [{ name = "orders", partitions = 1 }]
     producer = [{ topic = "orders", value = "x", rate = 100, count = 9 }]
     consumer = [{ group = "billing", topic = "orders", auto_offset_reset = "earliest" }]"#;
 
-fn with_nine_read(brokers: u32) -> LiveWindow {
+fn with_nine_read(brokers: u32) -> ClusterWindow {
     let mut live = open_live(brokers, NINE_READ);
     live.wait_until("the consumer has committed nine records", |now| {
         let own = now.consumer(1).and_then(|own| own.partitions.first());
@@ -24,7 +24,7 @@ fn with_nine_read(brokers: u32) -> LiveWindow {
 }
 
 /// A killed broker could return only after its long session. The member's may expire meanwhile, which replaces the caption.
-fn stop_and_restart_first_broker(live: &mut LiveWindow) {
+fn stop_and_restart_first_broker(live: &mut ClusterWindow) {
     let broker = BrokerId(1);
     live.send(Command::StopBroker { broker });
     live.wait_until("the stop", |now| {

@@ -6,10 +6,10 @@ use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::{ClusterSnapshot, Command, CommitWhen, ConsumerMode, ConsumerState, WriteCounts};
 use klar_source::SnapshotSource as _;
 
+use crate::tests::cluster_window::ClusterWindow;
+use crate::tests::cluster_window::click;
 use crate::tests::harness::*;
 use crate::tests::legibility::{elided_within, is_fully_visible};
-use crate::tests::live_window::LiveWindow;
-use crate::tests::live_window::click;
 use crate::tests::overview::{flowing_snapshot, frozen_window, open_live};
 
 const REPLICATED: &str = r#"topic = [{ name = "orders", partitions = 1, replication_factor = 3 }]"#;
@@ -23,7 +23,7 @@ fn committed(now: &ClusterSnapshot) -> Option<Offset> {
     Some(offset.committed)
 }
 
-fn choose(live: &mut LiveWindow, menu: &str, entry: &str, shown: &str) {
+fn choose(live: &mut ClusterWindow, menu: &str, entry: &str, shown: &str) {
     click(live, menu);
     click(live, entry);
     live.wait_for_window(shown, |window| {
@@ -32,7 +32,7 @@ fn choose(live: &mut LiveWindow, menu: &str, entry: &str, shown: &str) {
 }
 
 /// Sends a record, and waits until it is the log's last.
-fn send(live: &mut LiveWindow, offset: i64) {
+fn send(live: &mut ClusterWindow, offset: i64) {
     click(live, "Send");
     live.wait_until("the record", |now| log_end(now) == offset + 1);
 }

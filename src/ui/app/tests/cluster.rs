@@ -10,11 +10,11 @@ use klar_source::SnapshotSource as _;
 
 use crate::App;
 use crate::context::state::{DialogKind, SelectedItem, ViewKey};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::tests::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, state,
 };
-use crate::tests::live_window::LiveWindow;
 use crate::tests::three_brokers::{self, DEAD, running_broker};
 
 pub fn show(window: &mut Window) {
@@ -584,7 +584,7 @@ fn a_partitions_recent_events_begin_with_its_broker() {
 /// On a real cluster: the dialog first stops the broker, which then leaves the cluster and the table.
 #[test]
 fn an_added_broker_is_removed_through_its_dialog() {
-    let mut stage = LiveWindow::open(3);
+    let mut stage = ClusterWindow::open(3);
     let added = BrokerId(4);
     stage.send(Command::AddBroker);
     let state = move |snapshot: &ClusterSnapshot| {

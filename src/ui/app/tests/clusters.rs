@@ -25,9 +25,9 @@ use klar_widgets::theme;
 use self::mock::{Mock, only};
 use crate::context::state::{ThemeChoice, UiState, ViewKey};
 use crate::features::produce::state::produce_into;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::Fixture;
 use crate::tests::harness;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::raster::CpuRasterizer;
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 
@@ -370,8 +370,8 @@ fn the_longest_form_keeps_its_buttons_and_its_failure_in_the_window() {
 }
 
 /// Starts a cluster with a registry that has one subject. Returns it with the registry's address.
-fn cluster_with_registry() -> (LiveWindow, String) {
-    let mut live = LiveWindow::running(1);
+fn cluster_with_registry() -> (ClusterWindow, String) {
+    let mut live = ClusterWindow::running(1);
     live.send(Command::Registry(RegistryCommand::Start { port: Some(0) }));
     live.wait_until("the registry", |now| {
         (now.registry.as_ref()).is_some_and(|one| one.status == RegistryStatus::Ready)

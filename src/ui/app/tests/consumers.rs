@@ -16,13 +16,13 @@ use crate::features::consume::form::CommitChoice;
 use crate::features::consume::state::{ConsumeState, consume_from};
 use crate::features::groups::state::open_reset;
 use crate::tests::cluster::palette;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::tests::groups;
 use crate::tests::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, open, shows, state, type_over,
 };
 use crate::tests::legibility::is_fully_visible;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::problems::click;
 use crate::tests::remote::confirmation::confirm;
 use crate::tests::values::{command_outcome, create_topic};
@@ -558,7 +558,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
 /// and what they had read is read again.
 #[test]
 fn members_share_crash_and_make_way_for_a_reset() {
-    let mut stage = LiveWindow::open(1);
+    let mut stage = ClusterWindow::open(1);
     stage.send(create_topic("orders", 2, 1, &[]));
     stage.wait_until("a topic", |p| p.topics.iter().any(|t| t.name == "orders"));
     for partition in [0, 1].map(PartitionIndex) {
@@ -616,7 +616,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
 }
 
 /// A slow machine may draw no frame before the session expires, so the crashed consumer is drawn with its earlier group.
-fn crash_first_member(stage: &mut LiveWindow) {
+fn crash_first_member(stage: &mut ClusterWindow) {
     let groups = stage.source.latest().groups.clone();
     stage.click("Crash consumer 1");
     stage.wait_until("a crash", |now| {

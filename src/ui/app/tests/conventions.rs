@@ -4,16 +4,16 @@ use klar_model::{Command, ProduceOne};
 
 use crate::context::state::DialogKind;
 use crate::features::produce::state::produce_into;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{shows, state};
 use crate::tests::key_placement::{run, stored_values};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 const NO_TYPE_ID: &str = "all have the header __TypeId__";
 const NO_SCHEMA: &str = "the registry lacks the schema that the headers name";
 
 /// Creates the topic with one record for each value of the header.
-fn fill(live: &mut LiveWindow, topic: &str, header: &str, values: &[&[u8]]) {
+fn fill(live: &mut ClusterWindow, topic: &str, header: &str, values: &[&[u8]]) {
     run(live, [create_topic(topic, 1, 1, &[])]);
     let records = values.iter().map(|value| {
         Command::write_raw(ProduceOne {
@@ -28,7 +28,7 @@ fn fill(live: &mut LiveWindow, topic: &str, header: &str, values: &[&[u8]]) {
 
 #[test]
 fn the_form_fills_in_an_agreed_type_id_until_it_is_removed() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     fill(&mut live, "orders", "__TypeId__", &[b"shop.Order"]);
     fill(
         &mut live,
@@ -62,7 +62,7 @@ fn the_form_fills_in_an_agreed_type_id_until_it_is_removed() {
 
 #[test]
 fn the_form_and_the_import_dialog_warn_about_plain_records() {
-    let mut live = LiveWindow::running(1);
+    let mut live = ClusterWindow::running(1);
     fill(
         &mut live,
         "spring",
@@ -88,7 +88,7 @@ fn the_form_and_the_import_dialog_warn_about_plain_records() {
 
 #[test]
 fn a_value_among_possible_floats_waits_for_a_format() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     let float = Command::write_raw(ProduceOne {
         topic: "temperatures".into(),
         value: Some(20.1_f32.to_be_bytes().into()),

@@ -11,13 +11,13 @@ use crate::context::state::{UiPreferences, ViewKey};
 use crate::features::lessons::review::shown_review;
 use crate::features::lessons::state::{ALL_LESSONS, find, next_in_course};
 use crate::features::lessons::transcript::StepTranscript;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{
     SIZES, Window, a_second_later, open, save_screenshot, screen_text, shows, themes_and_sizes,
     type_over,
 };
 use crate::tests::legibility::problems;
 use crate::tests::lessons::ScriptedCluster;
-use crate::tests::live_window::LiveWindow;
 
 pub fn click(window: &mut Window, label: &str) {
     window.get_by_label(label).click();
@@ -31,7 +31,7 @@ pub fn check_view(window: &mut Window, name: &str, dark: bool, size: Vec2) {
 }
 
 /// Clicks whatever the lesson outlines, as a learner would, until the window passes the test.
-pub fn follow_outline(live: &mut LiveWindow, has_arrived: impl Fn(&Window) -> bool) {
+pub fn follow_outline(live: &mut ClusterWindow, has_arrived: impl Fn(&Window) -> bool) {
     let mut clicked = None;
     live.cluster
         .eventually_ok("the end of the outline's path", || {

@@ -9,8 +9,8 @@ use klar_model::{Command, HeldEvent, HeldRecord, HeldStep, HoldCommand, ProduceO
 use klar_source::SnapshotSource as _;
 
 use crate::context::state::TopicTab;
+use crate::tests::cluster_window::{ClusterWindow, click, partition};
 use crate::tests::harness::{Window, a_second_later, shows, state};
-use crate::tests::live_window::{LiveWindow, click, partition};
 use crate::tests::quiet_stage::{present, visible_controls};
 use crate::tests::story_player::{ORDERS, playback, replicated};
 
@@ -36,13 +36,13 @@ fn is_acknowledgement(event: &HeldEvent) -> bool {
 }
 
 /// Clicks an entry of the acks' menu on the card *You*.
-pub fn choose_setting(live: &mut LiveWindow, entry: &str) {
+pub fn choose_setting(live: &mut ClusterWindow, entry: &str) {
     click(live, "Acks of your record");
     click(live, entry);
     a_second_later(&mut live.window);
 }
 
-pub fn type_record(live: &mut LiveWindow) {
+pub fn type_record(live: &mut ClusterWindow) {
     for (field, text) in [("Key to send", "kim"), ("Value to send", "paid")] {
         live.wait_for_text(field);
         live.window.get_by_label(field).focus();
@@ -53,7 +53,7 @@ pub fn type_record(live: &mut LiveWindow) {
 }
 
 /// Returns once the append is held.
-pub fn send_slowly(live: &mut LiveWindow) {
+pub fn send_slowly(live: &mut ClusterWindow) {
     click(live, "Send slowly");
     live.wait_for_window("the held append", |window| {
         state(window).story.is_some() && held(window).next == Some(HeldStep::Append)
@@ -61,7 +61,7 @@ pub fn send_slowly(live: &mut LiveWindow) {
     a_second_later(&mut live.window);
 }
 
-fn hold_record(start_file: &str, setting: Option<&str>) -> LiveWindow {
+fn hold_record(start_file: &str, setting: Option<&str>) -> ClusterWindow {
     let mut live = replicated(start_file);
     if let Some(entry) = setting {
         choose_setting(&mut live, entry);
@@ -73,7 +73,7 @@ fn hold_record(start_file: &str, setting: Option<&str>) -> LiveWindow {
 
 /// Presses `PageDown` until the player is at its newest step and passes the test. No other key is needed.
 #[track_caller]
-fn step_until(live: &mut LiveWindow, what: &str, test: impl Fn(&mut Window) -> bool) {
+fn step_until(live: &mut ClusterWindow, what: &str, test: impl Fn(&mut Window) -> bool) {
     let is_done = |window: &mut Window| !playback(window).has_next() && test(window);
     let progress = |window: &mut Window| (playback(window).step, held(window).entries.len());
 
@@ -93,31 +93,31 @@ fn step_until(live: &mut LiveWindow, what: &str, test: impl Fn(&mut Window) -> b
     panic!("{MAX_PRESSES} presses did not lead to {what}");
 }
 
-fn step_to_copies(live: &mut LiveWindow) {
+fn step_to_copies(live: &mut ClusterWindow) {
     step_until(live, "the held copies", |window| {
         matches!(held(window).next, Some(HeldStep::Copy(_)))
     });
 }
 
-fn step_to_end(live: &mut LiveWindow) -> Arc<HeldRecord> {
+fn step_to_end(live: &mut ClusterWindow) -> Arc<HeldRecord> {
     step_until(live, "the end", |window| held(window).has_ended);
     held(&mut live.window)
 }
 
 /// The fault's first step appears without a press.
-fn cause_fault(live: &mut LiveWindow, button: &str) {
+fn cause_fault(live: &mut ClusterWindow, button: &str) {
     let before = playback(&mut live.window).step;
     click(live, button);
     live.wait_for_window("the fault's step", |window| playback(window).step > before);
     assert_eq!(playback(&mut live.window).step, before + 1);
 }
 
-fn kill_leader(live: &mut LiveWindow) {
+fn kill_leader(live: &mut ClusterWindow) {
     let leader = held(&mut live.window).latest().leader.unwrap();
     cause_fault(live, &format!("Kill broker {leader}"));
 }
 
-fn wait_for_log_end(live: &mut LiveWindow, end: i64) {
+fn wait_for_log_end(live: &mut ClusterWindow, end: i64) {
     live.wait_until("the replicated log", |now| {
         partition(now)
             .is_some_and(|log| log.high_watermark == Offset(end) && log.log_end == Offset(end))

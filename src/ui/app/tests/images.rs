@@ -12,12 +12,12 @@ use klar_widgets::theme::ColorTheme;
 use crate::context::state::{DialogKind, ImageKind};
 use crate::shell::image_export::DIAGRAM_SIZE;
 use crate::tests::cluster::{healthy, palette, show};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::{Fixture, fake_topic};
 use crate::tests::harness::{
     SIZES, Window, check_themes_and_sizes, open, screen_text, screenshot_path,
     screenshots_are_wanted, state, step_until,
 };
-use crate::tests::live_window::LiveWindow;
 
 /// How often a test looks whether its export has finished, and how many times at most. Drawing a GIF is a long
 /// computation, so it gets more time than other waits, and few frames compete with it.
@@ -59,14 +59,14 @@ fn wait_until_saved(window: &mut Window) {
     panic!("the image was not saved:\n{}", screen_text(window));
 }
 
-pub fn save_story(live: &mut LiveWindow, path: &Path) {
+pub fn save_story(live: &mut ClusterWindow, path: &Path) {
     live.click("Save as GIF…");
     start_saving(&mut live.window, path);
     wait_until_saved(&mut live.window);
 }
 
 /// Kills the leader of a partition, if possible not the controller, and opens the player once writes have resumed.
-pub fn step_through_a_failover(live: &mut LiveWindow) {
+pub fn step_through_a_failover(live: &mut ClusterWindow) {
     let snapshot = live.source.latest();
     let topic = snapshot.topics.iter().find(|one| !one.internal).unwrap();
     let leaders = topic.partitions.iter().filter_map(|one| one.leader);

@@ -19,17 +19,17 @@ use crate::features::lessons::state::{
     ALL_LESSONS, LessonController, LessonInput, begin_lesson, find, send_lesson_input,
 };
 use crate::shell::presenter::toggle_presenter_mode;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::course::follow_outline;
 use crate::tests::harness::{
     SIZES, SMALL_SCREEN_WINDOW, a_second_later, save_screenshot, screen_text, themes_and_sizes,
 };
 use crate::tests::legibility::is_fully_visible;
-use crate::tests::live_window::LiveWindow;
 
 const EXAMPLE: &str = include_str!("../../../../docs/examples/incident.toml");
 const RELEASED: &str = include_str!("../../../../tests/released/bbb17db3/incident.toml");
 
-fn state(live: &mut LiveWindow) -> &mut UiState {
+fn state(live: &mut ClusterWindow) -> &mut UiState {
     live.window.state_mut().state_mut()
 }
 
@@ -39,12 +39,12 @@ pub fn show_next_hint(state: &mut UiState) {
     send_lesson_input(state, next);
 }
 
-fn open(lesson: &Arc<Lesson>) -> LiveWindow {
+fn open(lesson: &Arc<Lesson>) -> ClusterWindow {
     // Only the short default session detects a killed broker soon.
     let mut live = if lesson.is_disruptive {
-        LiveWindow::open(3)
+        ClusterWindow::open(3)
     } else {
-        LiveWindow::with_settings(3, steady_settings())
+        ClusterWindow::with_settings(3, steady_settings())
     };
     live.wait_until("three brokers", |snapshot| {
         snapshot.brokers.iter().all(|one| one.is_in_use())
@@ -57,17 +57,17 @@ fn open(lesson: &Arc<Lesson>) -> LiveWindow {
     live
 }
 
-fn wait_until_left(live: &mut LiveWindow) {
+fn wait_until_left(live: &mut ClusterWindow) {
     live.wait_for_window("the end of the incident", |window| {
         !window.state_mut().state_mut().lesson().is_visible
     });
 }
 
-fn open_example() -> LiveWindow {
+fn open_example() -> ClusterWindow {
     open(&Arc::new(Lesson::parse(EXAMPLE).unwrap()))
 }
 
-fn click(live: &mut LiveWindow, name: &str) {
+fn click(live: &mut ClusterWindow, name: &str) {
     live.wait_for_window(name, |window| {
         let mut named = window.query_all_by_label(name);
         let control = named.find(|one| {
@@ -79,18 +79,18 @@ fn click(live: &mut LiveWindow, name: &str) {
     a_second_later(&mut live.window);
 }
 
-fn shows(live: &LiveWindow, text: &str) -> bool {
+fn shows(live: &ClusterWindow, text: &str) -> bool {
     screen_text(&live.window).contains(text)
 }
 
-fn type_answer(live: &mut LiveWindow, cause: &str, evidence: &str) {
+fn type_answer(live: &mut ClusterWindow, cause: &str, evidence: &str) {
     click(live, cause);
     live.window.get_by_label("Evidence").focus();
     live.window.run_steps(2);
     live.window.get_by_label("Evidence").type_text(evidence);
 }
 
-fn answer(live: &mut LiveWindow, cause: &str, evidence: &str) {
+fn answer(live: &mut ClusterWindow, cause: &str, evidence: &str) {
     type_answer(live, cause, evidence);
     click(live, "Check my answer");
 }
@@ -100,14 +100,14 @@ fn has_tick(preferences: &UiPreferences, number: &str) -> bool {
 }
 
 /// Asks for the three hints of a built-in incident, and runs the check before each.
-fn show_all_hints(live: &mut LiveWindow, check: impl Fn(&mut LiveWindow)) {
+fn show_all_hints(live: &mut ClusterWindow, check: impl Fn(&mut ClusterWindow)) {
     for _ in 0..3 {
         check(live);
         click(live, "Show a hint");
     }
 }
 
-fn save_screenshots(live: &mut LiveWindow, name: &str) {
+fn save_screenshots(live: &mut ClusterWindow, name: &str) {
     for (is_dark, size) in themes_and_sizes() {
         state(live).preferences.theme = if is_dark {
             ThemeChoice::Dark
@@ -128,7 +128,7 @@ fn the_diagnosis_is_hidden_until_the_last_hint() {
     // The banners of Flow offer to undo a fault.
     state(&mut live).go_to(ViewKey::Flow);
     live.window.run_steps(2);
-    let diagnosis = |live: &mut LiveWindow| {
+    let diagnosis = |live: &mut ClusterWindow| {
         let snapshot = live.source.latest();
         [
             state(live).shows_problems(),

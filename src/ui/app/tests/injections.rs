@@ -16,13 +16,13 @@ use crate::features::traffic::injection_form::{
 use crate::features::traffic::query::injections::prediction;
 use crate::features::traffic::state::open_inject_dialog;
 use crate::shell::presenter::toggle_presenter_mode;
+use crate::tests::cluster_window::{ClusterWindow, orders_gen};
 use crate::tests::fixture::Fixture;
 use crate::tests::harness::{
     SIZES, Window, a_second_later, check_themes_and_sizes, is_disabled, open, press_on_view,
     save_and_check, save_screenshot, state, type_over,
 };
 use crate::tests::lessons::ScriptedCluster;
-use crate::tests::live_window::{LiveWindow, orders_gen};
 use crate::tests::values::{create_topic, cut_link};
 use crate::tests::{legibility, three_brokers};
 
@@ -383,7 +383,7 @@ fn without_rules_the_tab_offers_the_presets() {
 
 #[test]
 fn a_rule_from_the_dialog_hits_a_real_producer() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     live.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     live.send(create_topic("orders", 1, 1, &[]));
     live.wait_until("the topic", |snapshot| snapshot.topic("orders").is_some());

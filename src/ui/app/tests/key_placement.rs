@@ -12,13 +12,13 @@ use klar_source::SnapshotSource as _;
 use crate::context::state::DialogKind;
 use crate::features::produce::form::BytesField;
 use crate::features::produce::state::{ProducePanelState, produce_into};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{is_disabled, state};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 const PARTITIONS: i32 = 3;
 
-pub fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
+pub fn run(live: &mut ClusterWindow, commands: impl IntoIterator<Item = Command>) {
     let ids = Vec::from_iter(
         commands
             .into_iter()
@@ -32,14 +32,14 @@ pub fn run(live: &mut LiveWindow, commands: impl IntoIterator<Item = Command>) {
     });
 }
 
-fn sample(live: &mut LiveWindow, command: Command) -> CommandSuccess {
+fn sample(live: &mut ClusterWindow, command: Command) -> CommandSuccess {
     let id = live.source.send(command).unwrap();
     live.wait_until("the sample", |now| now.outcome(id).is_some());
     let result = live.source.latest().outcome(id).unwrap().result.clone();
     result.unwrap()
 }
 
-pub fn stored_values(live: &mut LiveWindow, topic: &str) -> Arc<StoredValues> {
+pub fn stored_values(live: &mut ClusterWindow, topic: &str) -> Arc<StoredValues> {
     let command = Command::sample_values(
         topic,
         ValueSampleRequest::default(),
@@ -50,18 +50,21 @@ pub fn stored_values(live: &mut LiveWindow, topic: &str) -> Arc<StoredValues> {
 }
 
 /// Opens the Produce panel on a topic with the keys `c-0` to `c-29`, each in the partition that `place` gives.
-fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
-    add_keys(LiveWindow::open(1), place)
+fn with_keys(place: impl Fn(i32, &[u8]) -> PartitionIndex) -> ClusterWindow {
+    add_keys(ClusterWindow::open(1), place)
 }
 
-fn add_keys(mut live: LiveWindow, place: impl Fn(i32, &[u8]) -> PartitionIndex) -> LiveWindow {
+fn add_keys(
+    mut live: ClusterWindow,
+    place: impl Fn(i32, &[u8]) -> PartitionIndex,
+) -> ClusterWindow {
     run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
     write_keys(&mut live, place);
     produce_into(live.window.state_mut().state_mut(), "orders");
     live
 }
 
-fn write_keys(live: &mut LiveWindow, place: impl Fn(i32, &[u8]) -> PartitionIndex) {
+fn write_keys(live: &mut ClusterWindow, place: impl Fn(i32, &[u8]) -> PartitionIndex) {
     let records = (0..30).map(|number| {
         let key = format!("c-{number}").into_bytes();
         let mut record = ProduceOne {
@@ -76,7 +79,7 @@ fn write_keys(live: &mut LiveWindow, place: impl Fn(i32, &[u8]) -> PartitionInde
     run(live, records);
 }
 
-fn panel(live: &mut LiveWindow) -> &mut ProducePanelState {
+fn panel(live: &mut ClusterWindow) -> &mut ProducePanelState {
     live.window.state_mut().state_mut().features.get_mut()
 }
 
@@ -141,7 +144,7 @@ fn without_a_hash_a_new_key_waits_for_a_choice() {
 
 #[test]
 fn after_one_record_from_librdkafka_one_click_takes_its_hash() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     let mut alice = ProduceOne {
         topic: "orders".into(),
         key: Some(b"alice".to_vec()),
@@ -168,7 +171,7 @@ fn after_one_record_from_librdkafka_one_click_takes_its_hash() {
 
 #[test]
 fn a_key_among_longs_is_a_long() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
     let records = (0..30_i64).map(|number| {
         Command::write_raw(ProduceOne {
@@ -210,7 +213,7 @@ fn a_key_among_longs_is_a_long() {
 
 #[test]
 fn the_import_dialog_warns_of_named_partitions_in_a_filled_and_an_empty_topic() {
-    let mut live = add_keys(LiveWindow::running(1), |_, key| crc32(key));
+    let mut live = add_keys(ClusterWindow::running(1), |_, key| crc32(key));
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("orders.csv");
     let rows = (0..30).map(|number| format!("c-{number},v,0\n"));
@@ -237,7 +240,7 @@ fn the_import_dialog_warns_of_named_partitions_in_a_filled_and_an_empty_topic() 
 }
 
 /// Types a key into Overview's card and presses `Enter`.
-fn send_from_card(live: &mut LiveWindow, key: &str) {
+fn send_from_card(live: &mut ClusterWindow, key: &str) {
     state(&mut live.window).close_panels();
     state(&mut live.window).open_overview("orders");
     live.window
@@ -264,7 +267,7 @@ fn the_card_follows_the_topics_hash() {
 
 #[test]
 fn the_card_follows_keys_that_are_newer_than_the_snapshot() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
     live.wait_until("the leaders", |now| {
         let topic = now.topic("orders");
@@ -290,7 +293,7 @@ fn the_card_does_not_guess_a_partition() {
 
 #[test]
 fn the_card_keeps_its_hash_when_the_topic_grows() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     run(&mut live, [create_topic("orders", PARTITIONS, 1, &[])]);
     live.wait_for_text("orders");
     send_from_card(&mut live, "alice");
@@ -327,7 +330,7 @@ fn after_partitions_were_added_a_key_stays_where_it_is() {
 
 #[test]
 fn the_card_sends_a_tombstone_only_when_asked() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     run(&mut live, [create_topic("orders", 1, 1, &[])]);
     live.wait_for_text("orders");
     send_from_card(&mut live, "alice");

@@ -8,9 +8,9 @@ use klar_source::SnapshotSource as _;
 
 use crate::context::state::DialogKind;
 use crate::tests::cluster::{healthy_with, palette, show};
+use crate::tests::cluster_window::{ClusterWindow, in_sync, partition};
 use crate::tests::fixture::{Fixture, fake_topic};
 use crate::tests::harness::{SIZES, check_themes_and_sizes, open, shows};
-use crate::tests::live_window::{LiveWindow, in_sync, partition};
 use crate::tests::values::cut_link;
 
 type SnapshotChange = fn(&mut ClusterSnapshot);
@@ -140,7 +140,7 @@ fn the_palette_isolates_a_broker_and_rebalances_leaders() {
 /// On real brokers, the producer stays connected to the isolated leader, so the election alone restores nothing.
 #[test]
 fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
-    let mut live = LiveWindow::with_flowing_orders(3);
+    let mut live = ClusterWindow::with_flowing_orders(3);
     let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
     let broker = leader(&live.source.latest()).unwrap();
 

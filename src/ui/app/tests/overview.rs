@@ -15,13 +15,13 @@ use klar_testing::steady_settings;
 use crate::App;
 use crate::context::state::{FormPanel, SelectedItem, ThemeChoice};
 use crate::features::groups::reset_form::OffsetResetForm;
+use crate::tests::cluster_window::click;
+use crate::tests::cluster_window::{ClusterWindow, FixedSnapshotSource};
 use crate::tests::fixture::{Fixture, fake_topic};
 use crate::tests::group_moves::drag;
 use crate::tests::groups::{commit, group, member};
 use crate::tests::harness::*;
 use crate::tests::legibility::{elided_within, is_fully_visible, texts_within};
-use crate::tests::live_window::click;
-use crate::tests::live_window::{FixedSnapshotSource, LiveWindow};
 use crate::tests::remote::confirmation::confirm;
 use crate::tests::test_cluster::{TestCluster, in_memory};
 use crate::tests::values::record_at;
@@ -31,7 +31,7 @@ const READ_ORDERS: &str = r#"topic = [{ name = "orders", partitions = 3 }]
     producer = [{ topic = "orders", key = "ana", value = "x", rate = 1000, count = 60 }]
     consumer = [{ group = "billing", topic = "orders", auto_offset_reset = "earliest" }]"#;
 
-pub fn apply(live: &mut LiveWindow, text: &str) {
+pub fn apply(live: &mut ClusterWindow, text: &str) {
     let from = StartFrom::Text {
         name: "test".to_owned(),
         text: text.to_owned(),
@@ -39,15 +39,15 @@ pub fn apply(live: &mut LiveWindow, text: &str) {
     live.send(Command::ApplyStart { from });
 }
 
-pub fn open_live(brokers: u32, start_file: &str) -> LiveWindow {
+pub fn open_live(brokers: u32, start_file: &str) -> ClusterWindow {
     open_with(
         TestCluster::start(in_memory(brokers, steady_settings())),
         start_file,
     )
 }
 
-fn open_with(cluster: TestCluster, start_file: &str) -> LiveWindow {
-    let mut live = LiveWindow::on_cluster(cluster);
+fn open_with(cluster: TestCluster, start_file: &str) -> ClusterWindow {
+    let mut live = ClusterWindow::on_cluster(cluster);
     apply(&mut live, start_file);
     live.wait_until("the start file", |now| {
         !now.made.is_empty() && now.topic("orders").is_some()

@@ -3,10 +3,10 @@
 use klar_base::ids::Time;
 use klar_model::{AwaitedMember, Command};
 
+use crate::tests::cluster_window::click;
 use crate::tests::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::tests::groups::{commit, group, member};
 use crate::tests::harness::*;
-use crate::tests::live_window::click;
 use crate::tests::overview::open_live;
 
 fn waiting_for_busy(waited_ms: i64) -> Fixture {

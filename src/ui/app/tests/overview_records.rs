@@ -6,15 +6,15 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{BrowseState, ClusterSnapshot, Command, SearchSlot, StartFrom};
 
 use crate::context::state::{SelectedItem, TopicTab};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::*;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::overview::{frozen_window, open_live};
 
 const LONG_VALUE: &str =
     r#"{"status": "PLACED", "total": {int 100 999}, "email": "ana@example.com"}"#;
 
 /// Thirty records with one key, and the markers of their transactions.
-fn open_orders(partitions: u32) -> LiveWindow {
+fn open_orders(partitions: u32) -> ClusterWindow {
     let start_file = format!(
         r#"topic = [{{ name = "orders", partitions = {partitions} }}]
         [[producer]]

@@ -52,8 +52,8 @@ fn the_menu_replicates_a_running_topic() {
         now.brokers.iter().all(|broker| broker.is_in_use())
             && partitions.all(|partition| partition.leader.is_some())
     });
-    crate::tests::live_window::click(&mut live, "Number of replicas, 1 replica");
-    crate::tests::live_window::click(&mut live, "3 replicas");
+    crate::tests::cluster_window::click(&mut live, "Number of replicas, 1 replica");
+    crate::tests::cluster_window::click(&mut live, "3 replicas");
 
     live.wait_until("three replicas in sync", |now| {
         let mut partitions = now.topic("orders").unwrap().partitions.iter();

@@ -9,16 +9,16 @@ use klar_model::{ClusterSnapshot, Command};
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::group_moves::drag;
 use crate::tests::harness::{SMALL_SCREEN_WINDOW, a_second_later, save_and_check};
 use crate::tests::legibility::{is_fully_visible, texts_within};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::typed;
 
 const TUTORIAL: &str = include_str!("../../../../docs/getting-started/tutorial.md");
 
 struct TutorialPlayer {
-    live: LiveWindow,
+    live: ClusterWindow,
     /// The name that the new group will get.
     group: &'static str,
 }
@@ -224,8 +224,8 @@ fn the_tutorial_works_after_try_it() {
     play(live, "analytics");
 }
 
-fn small_window() -> LiveWindow {
-    let mut live = LiveWindow::with_settings(3, steady_settings());
+fn small_window() -> ClusterWindow {
+    let mut live = ClusterWindow::with_settings(3, steady_settings());
     live.window.set_size(SMALL_SCREEN_WINDOW);
     live.wait_until("three brokers", |now| {
         now.brokers.iter().all(|broker| broker.is_in_use())
@@ -233,7 +233,7 @@ fn small_window() -> LiveWindow {
     live
 }
 
-fn play(live: LiveWindow, group: &'static str) {
+fn play(live: ClusterWindow, group: &'static str) {
     let mut player = TutorialPlayer { live, group };
     player.produce();
     player.consume_and_lag();

@@ -3,10 +3,10 @@
 use egui_kittest::kittest::Queryable;
 use klar_model::{ClusterSnapshot, RecordPreview};
 
+use crate::tests::cluster_window::ClusterWindow;
+use crate::tests::cluster_window::click;
 use crate::tests::fixture::{Fixture, fake_topic};
 use crate::tests::harness::*;
-use crate::tests::live_window::LiveWindow;
-use crate::tests::live_window::click;
 use crate::tests::overview::open_live;
 
 /// The keys are the long 42, and the newest record is a stray word.
@@ -20,12 +20,12 @@ fn records(snapshot: &ClusterSnapshot) -> Vec<RecordPreview> {
     Vec::from_iter(lanes.flat_map(|lane| lane.previews.clone()))
 }
 
-fn wait_for_records(live: &mut LiveWindow, count: usize) -> Vec<RecordPreview> {
+fn wait_for_records(live: &mut ClusterWindow, count: usize) -> Vec<RecordPreview> {
     live.wait_until("the records", |now| records(now).len() >= count);
     records(live.seen.last().unwrap())
 }
 
-fn start_producer(live: &mut LiveWindow) {
+fn start_producer(live: &mut ClusterWindow) {
     let start = "Start the producer";
     live.wait_for_window(start, |window| {
         window.query_by_label(start).is_some() && !is_disabled(window, start)

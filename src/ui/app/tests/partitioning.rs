@@ -8,9 +8,9 @@ use klar_model::{
 };
 
 use crate::context::state::{DialogKind, SelectedItem};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{SIZES, is_disabled, open};
 use crate::tests::key_placement::run;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 /// The fixture's preview: 62,000 records spread evenly, and one key with 38,000.
@@ -49,8 +49,8 @@ pub fn preview_of(request: &PartitioningRequest) -> PartitioningPreview {
 }
 
 /// Opens the dialog on 50 records placed by CRC-32, of which 20 have the key `bigshop`. Each has its own `id`.
-fn with_orders(partitions: i32) -> LiveWindow {
-    let mut live = LiveWindow::running(1);
+fn with_orders(partitions: i32) -> ClusterWindow {
+    let mut live = ClusterWindow::running(1);
     run(&mut live, [create_topic("orders", partitions, 1, &[])]);
 
     let records = (0..50).map(|number| {
@@ -82,7 +82,7 @@ fn with_orders(partitions: i32) -> LiveWindow {
     live
 }
 
-fn press(live: &mut LiveWindow, label: &str) {
+fn press(live: &mut ClusterWindow, label: &str) {
     live.wait_for_text(label);
     live.window.get_by_label(label).click_accesskit();
     live.window.run_steps(5);

@@ -7,10 +7,10 @@ use klar_base::wall_clock::WallTime;
 use klar_model::Failure;
 
 use crate::context::state::{SelectedItem, ViewKey};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::NOW_MS;
 use crate::tests::harness::{SIZES, Window, open, screen_text, shows, state};
 use crate::tests::legibility::{is_fully_visible, texts_within};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::overview::lagging;
 use crate::tests::start::try_it;
 use crate::tests::story_player::{open_story, story_of, without_facts};
@@ -82,7 +82,7 @@ fn assert_quiet(window: &Window) {
 
 #[test]
 fn try_it_opens_on_records_and_shows_few_controls_in_overview_and_cluster() {
-    let mut live = LiveWindow::open(3);
+    let mut live = ClusterWindow::open(3);
     live.window.set_size(SIZES[1]);
     try_it(&mut live, "orders");
     live.wait_until("a record that was read", |now| {

@@ -11,11 +11,11 @@ use klar_source::SnapshotSource as _;
 
 use crate::context::state::{SelectedItem, ViewKey};
 use crate::tests::cluster::show;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::{Fixture, NOW_MS};
 use crate::tests::harness::{SIZES, Window, check_themes_and_sizes, open, save_screenshot, state};
 use crate::tests::keys::cars_on;
 use crate::tests::legibility::texts_within;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::cut_link;
 
 const OLD_LEADER: BrokerId = BrokerId(1);
@@ -157,7 +157,7 @@ fn a_split_moves_nothing() {
 }
 
 /// Runs the connected cars on real brokers in presenter mode, and returns the leader of the first partition.
-pub fn present_demo(live: &mut LiveWindow) -> BrokerId {
+pub fn present_demo(live: &mut ClusterWindow) -> BrokerId {
     live.window.set_size(SIZES[1]);
     live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
     live.wait_until("all brokers", |snapshot| {
@@ -181,7 +181,7 @@ pub fn present_demo(live: &mut LiveWindow) -> BrokerId {
 
 #[test]
 fn a_real_old_leader_counts_its_own_records_until_it_follows() {
-    let mut live = LiveWindow::open(3);
+    let mut live = ClusterWindow::open(3);
     let broker = present_demo(&mut live);
     live.send(Command::IsolateBroker { broker });
     live.wait_for_text(&format!(

@@ -12,12 +12,12 @@ use klar_source::SnapshotSource as _;
 
 use crate::context::state::{DialogKind, SelectedItem};
 use crate::tests::cluster::{healthy, palette, show};
+use crate::tests::cluster_window::{ClusterWindow, TOPIC, in_sync, orders_gen, partition};
 use crate::tests::fixture::{FakeTopic, Fixture, fake_topic};
 use crate::tests::harness::{
     SIZES, SMALL_SCREEN_WINDOW, Window, a_second_later, check_themes_and_sizes, open,
     press_on_view, save_and_check,
 };
-use crate::tests::live_window::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
 use crate::tests::values::create_topic;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
@@ -337,7 +337,7 @@ fn a_finished_move_can_be_undone() {
 
 #[test]
 fn a_real_replica_moves_and_comes_back() {
-    let mut stage = LiveWindow::with_settings(4, klar_testing::steady_settings());
+    let mut stage = ClusterWindow::with_settings(4, klar_testing::steady_settings());
     stage.send(create_topic(TOPIC, 1, 3, &[]));
     stage.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
     stage.send(Command::write_raw(orders_gen()));

@@ -24,10 +24,10 @@ use klar_widgets::topic_diagram::ZoomRequest;
 use crate::context::state::{SelectedItem, ThemeChoice, TopicTab, UiState, ViewKey};
 use crate::features::lessons::state::{ALL_LESSONS, begin_lesson};
 use crate::features::overview::request_zoom;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{SIZES, Window, settle_on_text};
 use crate::tests::images::{save_story, step_through_a_failover};
 use crate::tests::incidents::show_next_hint;
-use crate::tests::live_window::LiveWindow;
 use crate::tests::record_browser::shop::ORDER_SCHEMA;
 use crate::tests::values::create_topic;
 
@@ -357,7 +357,7 @@ fn presenter_mode() {
 #[test]
 #[ignore = "overwrites screenshots/split.png: make screenshots runs it"]
 fn network_split() {
-    let mut live = LiveWindow::open(3);
+    let mut live = ClusterWindow::open(3);
     state_of(&mut live).preferences.theme = ThemeChoice::Dark;
     let broker = crate::tests::racks_and_splits::present_demo(&mut live);
     live.run_for(SETTLE_TIME);
@@ -397,17 +397,17 @@ fn an_experiment() {
     live.close();
 }
 
-fn state_of(stage: &mut LiveWindow) -> &mut UiState {
+fn state_of(stage: &mut ClusterWindow) -> &mut UiState {
     stage.window.state_mut().state_mut()
 }
 
 /// Starts three brokers on Kafka's usual port.
-fn open_cluster() -> LiveWindow {
+fn open_cluster() -> ClusterWindow {
     open_cluster_with(Vec::new())
 }
 
-fn open_cluster_with(settings: Vec<(String, String)>) -> LiveWindow {
-    let mut live = LiveWindow::on(ClusterConfig {
+fn open_cluster_with(settings: Vec<(String, String)>) -> ClusterWindow {
+    let mut live = ClusterWindow::on(ClusterConfig {
         port: 9092,
         settings,
         ..ClusterConfig::temporary()
@@ -419,7 +419,7 @@ fn open_cluster_with(settings: Vec<(String, String)>) -> LiveWindow {
 }
 
 /// Shows the table of 300 orders with an Avro schema.
-fn open_avro_orders() -> LiveWindow {
+fn open_avro_orders() -> ClusterWindow {
     let mut live = open_cluster();
     let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
     apply(&live, &(schema + AVRO_ORDERS));
@@ -429,7 +429,7 @@ fn open_avro_orders() -> LiveWindow {
     live
 }
 
-fn apply(live: &LiveWindow, start_file: &str) {
+fn apply(live: &ClusterWindow, start_file: &str) {
     let from = StartFrom::Text {
         name: "shop".into(),
         text: start_file.into(),
@@ -437,7 +437,7 @@ fn apply(live: &LiveWindow, start_file: &str) {
     live.send(Command::ApplyStart { from });
 }
 
-fn wait_for_records(live: &mut LiveWindow, topic: &str, count: i64) {
+fn wait_for_records(live: &mut ClusterWindow, topic: &str, count: i64) {
     live.wait_until("the records", |snapshot| {
         let partitions = snapshot
             .topic(topic)
@@ -455,19 +455,19 @@ fn start_service(service: [&str; 3], settings: &str) -> ServerProcess {
     ServerProcess::new(python.spawn().expect("python3 is installed"))
 }
 
-fn show_log(live: &mut LiveWindow, topic: &str) {
+fn show_log(live: &mut ClusterWindow, topic: &str) {
     let state = state_of(live);
     state.open_tab(topic, TopicTab::WholeLog);
     request_zoom(state, ZoomRequest::Cells);
 }
 
-fn warm_up(live: &mut LiveWindow) {
+fn warm_up(live: &mut ClusterWindow) {
     state_of(live).preferences.chart_span_s = 60;
     live.run_for(WARM_UP);
 }
 
 /// Shows the connected cars in Overview.
-fn running_demo() -> LiveWindow {
+fn running_demo() -> ClusterWindow {
     let mut live = open_cluster();
     let state = state_of(&mut live);
     state.preferences.theme = ThemeChoice::Dark;
@@ -481,7 +481,7 @@ fn running_demo() -> LiveWindow {
 }
 
 /// Opens a shop, and runs it for [`WARM_UP`].
-fn running_shop() -> LiveWindow {
+fn running_shop() -> ClusterWindow {
     let mut live = open_cluster();
     open_shop(&mut live);
     warm_up(&mut live);
@@ -489,7 +489,7 @@ fn running_shop() -> LiveWindow {
 }
 
 /// Creates two topics, their producers, and two groups that read them, one of which cannot keep up.
-fn open_shop(stage: &mut LiveWindow) {
+fn open_shop(stage: &mut ClusterWindow) {
     for (name, partitions) in [("orders", 3), ("payments", 2)] {
         stage.send(create_topic(
             name,
@@ -546,7 +546,7 @@ fn consumer_plan(group: &str, topic: &str, rate: f64) -> ConsumerPlan {
     }
 }
 
-fn take_screenshot(stage: &mut LiveWindow, name: &str, theme: ThemeChoice) {
+fn take_screenshot(stage: &mut ClusterWindow, name: &str, theme: ThemeChoice) {
     state_of(stage).preferences.theme = theme;
     // The first frames request the records that are drawn; later ones have them.
     stage.run_for(SETTLE_TIME);

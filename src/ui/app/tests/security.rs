@@ -219,7 +219,8 @@ pub fn large_shop() -> Fixture {
 }
 
 fn remote_shop(security: SecuritySnapshot) -> Fixture {
-    let (fixture, security) = (remote::scenario::unlocked(), Arc::new(security));
+    let fixture = remote::scenario::unlocked();
+    let security = Arc::new(security);
     fixture.edit(move |snapshot| snapshot.security = Arc::clone(&security));
     fixture
 }

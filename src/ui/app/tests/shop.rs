@@ -7,7 +7,7 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::tests::fixture::Fixture;
-use crate::tests::services::{Reading, Service, ServiceCluster, Writing};
+use crate::tests::services::{ReadPattern, ServiceCluster, ServicePlan, WritePattern};
 
 pub const ORDERS: &str = "com.acme.shop.orders.created.v1";
 pub const DEAD_LETTERS: &str = "com.acme.shop.orders.created.v1.DLT";
@@ -59,18 +59,18 @@ static SNAPSHOT: LazyLock<ClusterSnapshot> = LazyLock::new(|| {
             .unwrap();
     }
 
-    let mut web = Service::new("web");
+    let mut web = ServicePlan::new("web");
     for topic in TOPICS.into_iter().chain(PLAIN_TOPICS.map(|(name, _)| name)) {
         let how = match topic {
-            DEAD_LETTERS => Writing::Once(1),
-            PRODUCTS => Writing::Once(7),
-            _ => Writing::Steadily,
+            DEAD_LETTERS => WritePattern::Once(1),
+            PRODUCTS => WritePattern::Once(7),
+            _ => WritePattern::Steadily,
         };
         web = web.writes(topic, how);
     }
     shop.start(web);
     for (group, topic, lag) in GROUPS {
-        shop.start(Service::new(group).reads(topic, Reading::Behind(lag)));
+        shop.start(ServicePlan::new(group).reads(topic, ReadPattern::Behind(lag)));
     }
 
     shop.cluster.source.set_focus(focus());

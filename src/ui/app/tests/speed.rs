@@ -312,7 +312,8 @@ fn frame_cost_of_5_000_rows_of_30_fields_with_a_running_filter() {
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
-    let (fixture, rows) = (traffic::shop(), klar_model::MAX_TRAFFIC_ROWS as u64);
+    let fixture = traffic::shop();
+    let rows = klar_model::MAX_TRAFFIC_ROWS as u64;
     let start = fixture.at(NOW_MS).time;
     traffic::serve(&fixture, move |now| {
         let first = rows * (1 + ((now.as_ms() - start.as_ms()) / FRAME_MS) as u64);

@@ -29,10 +29,10 @@ use crate::features::lessons::active_lesson::ActiveLesson;
 use crate::features::lessons::state::{
     ALL_LESSONS, LessonController, LessonInput, begin_lesson, play_lesson,
 };
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{SIZES, save_screenshot, screen_text, screenshots_are_wanted};
 use crate::tests::legibility::problems;
 use crate::tests::lessons::first_answer;
-use crate::tests::live_window::LiveWindow;
 
 /// Windows that are too low for the usual sizes: a small laptop, and a Full HD screen at 200 %.
 const LOW_SIZES: [Vec2; 2] = [Vec2::new(960.0, 540.0), Vec2::new(1200.0, 600.0)];
@@ -96,14 +96,14 @@ fn steady_config() -> ClusterConfig {
 
 /// A learner at a window on three real brokers.
 struct LessonTaker {
-    live: LiveWindow,
+    live: ClusterWindow,
     /// Nobody else touches the cluster, so a stall with a remedy would blame the lesson's own fault.
     is_alone: bool,
 }
 
 impl LessonTaker {
     fn new(config: ClusterConfig) -> LessonTaker {
-        let mut live = LiveWindow::on(config);
+        let mut live = ClusterWindow::on(config);
         live.wait_until("three brokers", |snapshot| {
             snapshot.brokers.iter().all(|one| one.is_in_use())
         });
@@ -808,7 +808,7 @@ fn each_user_has_its_acls_and_the_brokers_verdict() {
 }
 
 /// A window at the first answer of a lesson.
-pub fn at_first_answer(lesson: &str) -> LiveWindow {
+pub fn at_first_answer(lesson: &str) -> ClusterWindow {
     let mut learner = LessonTaker::with_config(lesson, ClusterConfig::temporary());
     learner.take_step();
     learner.live

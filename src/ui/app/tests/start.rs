@@ -13,13 +13,13 @@ use crate::App;
 use crate::components::diagram_subject::DiagramSubject;
 use crate::context::state::{DialogKind, ViewKey};
 use crate::tests::cluster::{healthy, orders};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::Fixture;
 use crate::tests::harness::{
     SIZES, SMALL_SCREEN_WINDOW, Window, a_second_later, check_themes_and_sizes, open, shows,
     type_over, window_on,
 };
 use crate::tests::legibility::{is_fully_visible, problems_within, texts_within};
-use crate::tests::live_window::LiveWindow;
 
 fn empty() -> Fixture {
     healthy(Vec::new(), 3, 3)
@@ -184,7 +184,7 @@ fn start_file_dialogs_across_themes_and_sizes() {
 
 #[test]
 fn the_cars_and_their_groups_fit_a_small_screen() {
-    let mut stage = LiveWindow::open(3);
+    let mut stage = ClusterWindow::open(3);
     let state = stage.window.state_mut().state_mut();
     state.open_created_topic(SCENES[0].first_topic.into());
     stage.send(SCENES[0].apply_command());
@@ -207,7 +207,7 @@ fn the_cars_and_their_groups_fit_a_small_screen() {
 
 #[test]
 fn the_first_screen_creates_a_topic_by_keyboard_and_opens_it() {
-    let mut stage = LiveWindow::open(1);
+    let mut stage = ClusterWindow::open(1);
     stage.window.state_mut().state_mut().go_to(ViewKey::Start);
     stage.wait_for_text("One broker is running");
     stage.window.get_by_label("Create a topic…").focus();
@@ -252,7 +252,7 @@ fn kept_in(dir: &std::path::Path) -> ClusterConfig {
     }
 }
 
-pub fn try_it(live: &mut LiveWindow, topic: &str) {
+pub fn try_it(live: &mut ClusterWindow, topic: &str) {
     live.window.state_mut().state_mut().go_to(ViewKey::Start);
     live.click("Try it");
     live.wait_for_window("the topic's overview", |window| {
@@ -272,7 +272,7 @@ fn running_clients(now: &ClusterSnapshot) -> Vec<String> {
 
 #[test]
 fn try_it_opens_a_replicated_topic_whose_keys_are_spread_evenly() {
-    let mut live = LiveWindow::open(3);
+    let mut live = ClusterWindow::open(3);
     try_it(&mut live, "orders");
     let keys = |now: &ClusterSnapshot| {
         let records = now.consumers[0].newest.iter();
@@ -326,7 +326,7 @@ fn assert_each_key_tells_a_story(plan: &klar_model::ProducerPlan) {
 #[test]
 fn added_clients_return_after_a_restart_beside_the_users_topic() {
     let dir = tempfile::tempdir().unwrap();
-    let mut live = LiveWindow::on(kept_in(dir.path()));
+    let mut live = ClusterWindow::on(kept_in(dir.path()));
     live.send(Command::CreateTopic {
         name: "orders".into(),
         partitions: 1,
@@ -345,7 +345,7 @@ fn added_clients_return_after_a_restart_beside_the_users_topic() {
     live.wait_until("the added clients", |now| running_clients(now) == names);
     live.close();
 
-    let mut live = LiveWindow::on(kept_in(dir.path()));
+    let mut live = ClusterWindow::on(kept_in(dir.path()));
     live.wait_until("the offers", |now| now.interrupted_clients.len() == 3);
     for (topic, expected) in [
         ("rentals", "Start 1 producer and 1 consumer again"),

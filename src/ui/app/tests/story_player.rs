@@ -20,10 +20,10 @@ use klar_source::SnapshotSource as _;
 use crate::components::story_player::record_subject;
 use crate::context::state::{GroupTab, SelectedItem, StoryPlayback, TopicTab, ViewKey};
 use crate::tests::cluster::healthy_with;
+use crate::tests::cluster_window::{ClusterWindow, click, in_sync, partition};
 use crate::tests::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::tests::harness::*;
 use crate::tests::legibility::{elided_within, is_fully_visible};
-use crate::tests::live_window::{LiveWindow, click, in_sync, partition};
 use crate::tests::overview::open_live;
 use crate::tests::values::typed;
 
@@ -267,7 +267,7 @@ fn nothing_is_offered_without_the_events() {
     assert!(state(&mut window).story.is_none() && !shows(&window, "Step through"));
 }
 
-pub fn replicated(start_file: &str) -> LiveWindow {
+pub fn replicated(start_file: &str) -> ClusterWindow {
     let mut live = open_live(3, start_file);
     live.wait_until("three replicas in sync", |now| in_sync(now) == 3);
     state(&mut live.window).location.selection = SelectedItem::Nothing;
@@ -276,7 +276,7 @@ pub fn replicated(start_file: &str) -> LiveWindow {
 
 /// Waits until the open story has a step of this kind, and shows that step.
 #[track_caller]
-pub fn go_to_step(live: &mut LiveWindow, kind: StepKind) {
+pub fn go_to_step(live: &mut ClusterWindow, kind: StepKind) {
     let position = |window: &mut Window| {
         let story = state(window).story.as_ref()?.story.as_ref()?;
         story.steps.iter().position(|step| step.kind == kind)
@@ -289,7 +289,7 @@ pub fn go_to_step(live: &mut LiveWindow, kind: StepKind) {
 }
 
 /// Returns what the player was about.
-pub fn leave(live: &mut LiveWindow) -> StorySubject {
+pub fn leave(live: &mut ClusterWindow) -> StorySubject {
     live.wait_for_window("the player", |window| state(window).shown_story().is_some());
     let subject = playback(&mut live.window).subject.clone();
     a_second_later(&mut live.window);
@@ -304,7 +304,7 @@ fn record_at(offset: i64) -> StorySubject {
 }
 
 /// While this connection is open, another program reads the topic, and klar holds none of its records.
-fn connect_application(live: &mut LiveWindow) -> Option<TcpStream> {
+fn connect_application(live: &mut ClusterWindow) -> Option<TcpStream> {
     const VERSION: i16 = 12;
     let header = RequestHeader {
         api_key: ApiKey::Fetch,
@@ -424,13 +424,13 @@ fn a_record_is_stepped_through_from_its_menus_and_its_journey() {
     live.window.step();
     click(&mut live, "Send");
 
-    let open_menu = |live: &mut LiveWindow, text: &str| {
+    let open_menu = |live: &mut ClusterWindow, text: &str| {
         settle_on_text(&mut live.window, text);
         let record = live.window.get_all_by_label_contains(text).last();
         record.unwrap().click_secondary();
         live.window.run_steps(3);
     };
-    let step_through = |live: &mut LiveWindow| {
+    let step_through = |live: &mut ClusterWindow| {
         // The button appears once the record's facts are loaded.
         step_until(&mut live.window, "the player", |window| {
             a_second_later(window);
@@ -504,7 +504,7 @@ fn step_through_a_rebalance(protocol: &str) {
         r#"topic = [{{ name = "orders", partitions = 2, replication_factor = 3 }}]
         consumer = [{{ group = "billing", topic = "orders", members = 1, group_protocol = "{protocol}" }}]"#,
     ));
-    let await_members = |live: &mut LiveWindow, count: usize| {
+    let await_members = |live: &mut ClusterWindow, count: usize| {
         live.wait_until("a stable group", |now| {
             now.group("billing")
                 .is_some_and(|group| group.is_stable() && group.members.len() == count)

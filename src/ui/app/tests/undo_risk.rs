@@ -7,9 +7,9 @@ use egui_kittest::kittest::Queryable as _;
 use klar_model::{ClusterSnapshot, Command, TopicActivity};
 
 use crate::tests::cluster::palette;
+use crate::tests::cluster_window::orders_gen;
 use crate::tests::fixture::Fixture;
 use crate::tests::harness::{SIZES, Window, a_second_later, open, settle_on_text, shows, state};
-use crate::tests::live_window::orders_gen;
 use crate::tests::pinned_source::PinnedSource;
 use crate::tests::test_cluster::TestCluster;
 

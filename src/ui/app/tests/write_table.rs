@@ -6,8 +6,8 @@ use klar_model::{Command, ProduceOne, RegistryCommand, SchemaSource, SchemaType}
 use crate::context::state::DialogKind;
 use crate::features::produce::form::BytesField;
 use crate::features::produce::state::{ProducePanelState, produce_into};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{a_second_later, is_disabled, state, step_until};
-use crate::tests::live_window::LiveWindow;
 
 const AVRO: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"string"}]}"#;
 const PROTOBUF: &str =
@@ -38,7 +38,7 @@ const KINDS: [TopicKind; 10] = [
 ];
 
 /// Creates and fills the topic. Returns the right record for the key 7 and the kind's value.
-fn fill(live: &LiveWindow, (topic, schema, _, payload): TopicKind) -> ProduceOne {
+fn fill(live: &ClusterWindow, (topic, schema, _, payload): TopicKind) -> ProduceOne {
     let mut record = ProduceOne {
         topic: topic.into(),
         value: Some(payload.into()),
@@ -79,9 +79,9 @@ fn fill(live: &LiveWindow, (topic, schema, _, payload): TopicKind) -> ProduceOne
 
 /// `begin` opens a way of writing and returns its button. The user then takes each answer that is offered.
 fn check_every_kind(
-    mut live: LiveWindow,
+    mut live: ClusterWindow,
     is_made_up: bool,
-    begin: impl Fn(&mut LiveWindow, &str, &str) -> String,
+    begin: impl Fn(&mut ClusterWindow, &str, &str) -> String,
 ) {
     live.cluster.start_registry().unwrap();
     let expected = KINDS.map(|kind| fill(&live, kind));
@@ -137,7 +137,7 @@ fn check_every_kind(
 
 #[test]
 fn the_produce_panel() {
-    check_every_kind(LiveWindow::open(1), false, |live, topic, typed| {
+    check_every_kind(ClusterWindow::open(1), false, |live, topic, typed| {
         produce_into(state(&mut live.window), topic);
         let panel = state(&mut live.window)
             .features
@@ -151,7 +151,7 @@ fn the_produce_panel() {
 #[test]
 fn the_import_dialog() {
     let dir = tempfile::tempdir().unwrap();
-    check_every_kind(LiveWindow::running(1), false, |live, topic, typed| {
+    check_every_kind(ClusterWindow::running(1), false, |live, topic, typed| {
         let path = dir.path().join(format!("{topic}.jsonl"));
         std::fs::write(&path, format!(r#"{{"key":"7","value":{typed}}}"#)).unwrap();
         live.wait_for_window("no dialog", |window| state(window).dialog.is_none());
@@ -163,7 +163,7 @@ fn the_import_dialog() {
 
 #[test]
 fn the_record_that_overview_starts_from() {
-    check_every_kind(LiveWindow::open(1), true, |live, topic, _| {
+    check_every_kind(ClusterWindow::open(1), true, |live, topic, _| {
         state(&mut live.window).close_panels();
         state(&mut live.window).open_overview(topic);
         a_second_later(&mut live.window);
@@ -174,7 +174,7 @@ fn the_record_that_overview_starts_from() {
 
 #[test]
 fn a_producer_that_is_added_in_overview() {
-    check_every_kind(LiveWindow::open(1), true, |live, topic, _| {
+    check_every_kind(ClusterWindow::open(1), true, |live, topic, _| {
         state(&mut live.window).open_overview(topic);
         a_second_later(&mut live.window);
         live.click("Add a producer");

@@ -45,8 +45,10 @@ impl TextComparison {
                 .split('\n')
                 .filter(|_| !document.text.is_empty());
             // A comma appears or disappears only because of the next line.
-            let lines =
-                lines.map(|line| line.strip_suffix(',').filter(|_| is_json).unwrap_or(line));
+            let lines = lines.map(|line| match line.strip_suffix(',') {
+                Some(without_comma) if is_json => without_comma,
+                _ => line,
+            });
             // Two moments have the same local time when the clocks go back, so the stored text counts too.
             let stored = (0..).map(|line| document.unfolded_at(line).map(|string| &string.token));
             Vec::from_iter(lines.zip(stored))

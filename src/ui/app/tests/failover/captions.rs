@@ -5,8 +5,8 @@ use klar_model::{BrokerState, Command};
 
 use super::rig::FailoverRig;
 use crate::context::state::SelectedItem;
+use crate::tests::cluster_window::{click, in_sync};
 use crate::tests::harness::{a_second_later, shows, state};
-use crate::tests::live_window::{click, in_sync};
 use crate::tests::single_replicas::OFFER;
 
 const NO_LOSS: &str = "No acknowledged records were lost.";

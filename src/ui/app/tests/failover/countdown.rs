@@ -12,17 +12,18 @@ use klar_source::SnapshotSource as _;
 use super::table_layout::SIZES;
 use crate::context::state::ViewKey;
 use crate::tests::cluster::{healthy_with, show};
+use crate::tests::cluster_window::orders_gen;
 use crate::tests::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::tests::harness::{Window, check_themes_and_sizes, open, save_and_check};
 use crate::tests::legibility::problems;
-use crate::tests::live_window::orders_gen;
 use crate::tests::values::push_event;
 
 /// Broker 2, the leader of orders-1, failed 134 ms ago, and the controller waits 100 ms more.
 fn counting_down(state: BrokerState) -> Fixture {
     let topics = vec![fake_topic("orders", 3, 1_042, 50.0)];
     healthy_with(topics, 3, 3, move |snapshot| {
-        let (dead, cause) = (BrokerId(2), String::new());
+        let dead = BrokerId(2);
+        let cause = String::new();
         let at = |ms: i64| Time::from_ms(NOW_MS + ms);
         let (kind, lost) = match state {
             BrokerState::Paused => (EventKind::BrokerPaused { cause }, None),
@@ -94,7 +95,9 @@ fn split_with_a_waiting_producer() -> Fixture {
         .clone();
     let topics = vec![fake_topic("orders", 3, 1_042, 50.0)];
     healthy_with(topics, 3, 3, move |snapshot| {
-        let (old, new, index) = (BrokerId(2), BrokerId(3), PartitionIndex(1));
+        let old = BrokerId(2);
+        let new = BrokerId(3);
+        let index = PartitionIndex(1);
         let at = |ms: i64| Time::from_ms(NOW_MS + ms);
         let cut_off = EventKind::BrokersCutOff {
             brokers: vec![old],

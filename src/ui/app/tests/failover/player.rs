@@ -8,11 +8,11 @@ use klar_diagnosis::story::{BrokerCondition, StepKind};
 
 use super::rig::FailoverRig;
 use crate::shell::image_export::ANIMATION_SIZE;
+use crate::tests::cluster_window::click;
 use crate::tests::harness::{
     SIZES, Window, a_second_later, screenshot_path, screenshots_are_wanted, shows, state,
 };
 use crate::tests::images::save_story;
-use crate::tests::live_window::click;
 use crate::tests::story_player::{self, go_to_step, playback, press};
 
 /// A frame that stays this long ends a step. In hundredths of a second.

@@ -12,8 +12,8 @@ use klar_testing::steady_settings;
 
 use super::story::assert_consistent;
 use crate::context::state::{SelectedItem, ViewKey};
+use crate::tests::cluster_window::{ClusterWindow, TOPIC, orders_gen};
 use crate::tests::harness::{SIZES, a_second_later, save_screenshot, state};
-use crate::tests::live_window::{LiveWindow, TOPIC, orders_gen};
 use crate::tests::story_checks::{
     FollowedStory, SESSION_MS, has_ended, position, seeded, seeded_choice,
 };
@@ -34,7 +34,7 @@ pub struct FailoverSetup {
 }
 
 pub struct FailoverRig {
-    pub live: LiveWindow,
+    pub live: ClusterWindow,
     pub topic: &'static str,
     pub index: PartitionIndex,
     pub leader: BrokerId,
@@ -52,7 +52,7 @@ pub struct FailoverRig {
     story: Option<(StorySubject, FollowedStory)>,
 }
 
-fn start_cluster(setup: &FailoverSetup) -> LiveWindow {
+fn start_cluster(setup: &FailoverSetup) -> ClusterWindow {
     let session = "broker.session.timeout.ms";
     let mut settings = steady_settings();
     settings.retain(|(name, _)| name != session);
@@ -62,23 +62,23 @@ fn start_cluster(setup: &FailoverSetup) -> LiveWindow {
 
     let config = in_memory(setup.brokers, settings);
     if setup.needs_running_brokers {
-        LiveWindow::on_cluster(TestCluster::running(config))
+        ClusterWindow::on_cluster(TestCluster::running(config))
     } else {
-        LiveWindow::on(config)
+        ClusterWindow::on(config)
     }
 }
 
 /// Waits until a snapshot gives a value. It draws no frame, because most waits are for the story alone.
 #[track_caller]
 pub fn eventually<T>(
-    live: &LiveWindow,
+    live: &ClusterWindow,
     what: &str,
     probe: impl Fn(&ClusterSnapshot) -> Option<T>,
 ) -> T {
     live.cluster.eventually(what, |now| probe(now))
 }
 
-fn start_demo(live: &mut LiveWindow) {
+fn start_demo(live: &mut ClusterWindow) {
     live.send(SCENES[0].apply_command());
     live.wait_until("records in every partition, and both groups", |now| {
         let partitions = now
@@ -264,7 +264,7 @@ impl FailoverRig {
         self.tail = Some((tail, acks == Acks::Leader));
     }
 
-    /// Thaws replication once the tail can no longer reach the new leader.
+    /// Thaws replication once it is too late for the tail to reach the new leader.
     pub fn thaw(&mut self) {
         self.follow_to(StepKind::Remark);
         self.run(Command::ThawReplication);

@@ -16,7 +16,7 @@ use klar_model::{ClusterSnapshot, Command, EventKind};
 use klar_testing::TIMEOUT;
 
 use super::rig::{FailoverRig, eventually};
-use crate::tests::live_window::TOPIC;
+use crate::tests::cluster_window::TOPIC;
 use crate::tests::story_checks::{assert_order, outline, position, seeded, step, time};
 
 fn generator(moment: &TopicState) -> &StoryClient {
@@ -149,7 +149,7 @@ pub fn names_each_of_two_dead_brokers(rig: &mut FailoverRig) {
         rig.run(Command::KillBroker { broker });
     }
 
-    // On a stalled machine the second death has a story of its own, which must name the first.
+    // On a stalled machine the second death has a separate story, which must name the first.
     let story = eventually(&rig.live, "both deaths", |now| {
         let subject = newest_failover(now, Some(TOPIC), Some(rig.index))?;
         let story = Story::of(now, &subject, None)?;

@@ -94,7 +94,8 @@ fn flow_shows_every_service_with_its_input_and_output_at_once() {
 
 #[test]
 fn flow_says_how_to_join_clients_whose_processes_are_unknown() {
-    let (fixture, advice) = (scenario::shop(), "the same client.id");
+    let fixture = scenario::shop();
+    let advice = "the same client.id";
     let mut window = open_flow(&fixture, SIZES[0]);
     window.get_by_label_contains("Application web.").click();
     window.run();

@@ -8,9 +8,9 @@ use klar_model::{ClusterSnapshot, Command, ConnectionSnapshot, ProduceOne, Topic
 use klar_query::format;
 
 use crate::tests::fixture::Fixture;
-use crate::tests::services::Reading::{Behind, FromEnd, Stuck};
-use crate::tests::services::Writing::{Once, Steadily, TooLarge};
-use crate::tests::services::{Service, ServiceCluster};
+use crate::tests::services::ReadPattern::{Behind, FromEnd, Stuck};
+use crate::tests::services::WritePattern::{Once, Steadily, TooLarge};
+use crate::tests::services::{ServiceCluster, ServicePlan};
 use crate::tests::shop::{COMPLETED, DEAD_LETTERS, ORDERS, PRODUCTS, REQUESTED, SHIPMENTS};
 
 pub const MISSPELT: &str = "com.acme.shop.payment.completed.v1";
@@ -33,10 +33,10 @@ pub static SHOP: LazyLock<ShopSnapshots> = LazyLock::new(|| {
             && lag_of(now, "order-service") == 0
     });
 
-    shop.start(Service::new("accounting").reads(COMPLETED, Behind(0)));
+    shop.start(ServicePlan::new("accounting").reads(COMPLETED, Behind(0)));
     let with_accounting = shop.wait_until("accounting", |now| is_connected(now, "accounting"));
 
-    shop.start(Service::new("probe").looks_up("refunds"));
+    shop.start(ServicePlan::new("probe").looks_up("refunds"));
     let with_probe = shop.wait_until("the probe", |now| is_connected(now, "probe"));
 
     let record = ProduceOne {
@@ -69,22 +69,22 @@ fn start_shop(recording: &str) -> ServiceCluster {
     ];
     let mut shop = ServiceCluster::new(recording, &topics);
     for service in [
-        Service::new("web")
+        ServicePlan::new("web")
             .writes(ORDERS, Steadily)
             .writes(PRODUCTS, Once(7)),
-        Service::new("order-service")
+        ServicePlan::new("order-service")
             .reads(ORDERS, Behind(0))
             .writes(REQUESTED, Steadily)
             .writes(DEAD_LETTERS, Once(1)),
-        Service::new("payment-service")
+        ServicePlan::new("payment-service")
             .reads(REQUESTED, Behind(0))
             .writes(COMPLETED, Steadily),
-        Service::new("shipping-service")
+        ServicePlan::new("shipping-service")
             .reads(COMPLETED, Behind(70))
             .writes(SHIPMENTS, Steadily),
-        Service::new("analytics").reads(ORDERS, Stuck),
-        Service::new("catalog").reads(PRODUCTS, FromEnd),
-        Service::new("mailer").reads(MISSPELT, Behind(0)),
+        ServicePlan::new("analytics").reads(ORDERS, Stuck),
+        ServicePlan::new("catalog").reads(PRODUCTS, FromEnd),
+        ServicePlan::new("mailer").reads(MISSPELT, Behind(0)),
     ] {
         shop.start(service);
     }
@@ -103,9 +103,9 @@ pub fn shop() -> Fixture {
 pub fn shop_after_scripts() -> Fixture {
     static SNAPSHOT: LazyLock<ClusterSnapshot> = LazyLock::new(|| {
         let mut shop = start_shop("flow-scripts");
-        shop.start(Service::script("seed.py").writes(ORDERS, Once(1)));
-        shop.start(Service::script("backfill.py").writes(ORDERS, Once(1)));
-        shop.start(Service::script("upload.py").writes(ORDERS, TooLarge));
+        shop.start(ServicePlan::script("seed.py").writes(ORDERS, Once(1)));
+        shop.start(ServicePlan::script("backfill.py").writes(ORDERS, Once(1)));
+        shop.start(ServicePlan::script("upload.py").writes(ORDERS, TooLarge));
         shop.wait_until("their ends", |now| {
             let ended = now.gone.iter().filter_map(ConnectionSnapshot::program);
             ended.filter(|program| program.ends_with(".py")).count() == 3
@@ -121,13 +121,13 @@ pub fn blocked_services() -> Fixture {
         let topics = ["images", "mails", first, second, last];
         let mut system = ServiceCluster::new("flow-blocked", &topics);
 
-        let mut mailer = Service::new("mailer").reads("mails", Behind(0));
+        let mut mailer = ServicePlan::new("mailer").reads("mails", Behind(0));
         for (topic, how) in [(first, Behind(0)), (second, Behind(0)), (last, Stuck)] {
             mailer = mailer.reads(topic, how).writes(topic, Steadily);
         }
-        system.start(Service::new("web").writes("mails", Steadily));
-        system.start(Service::new("uploader").writes("images", TooLarge));
-        system.start(Service::new("reports"));
+        system.start(ServicePlan::new("web").writes("mails", Steadily));
+        system.start(ServicePlan::new("uploader").writes("images", TooLarge));
+        system.start(ServicePlan::new("reports"));
         system.start(mailer);
         let mut snapshot = system.wait_until("a blockage", |now| has_problem(now, "blocked at"));
 

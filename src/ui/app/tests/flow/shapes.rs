@@ -65,7 +65,8 @@ fn add_process(snapshot: &mut ClusterSnapshot, name: &str, reads: &[&str], write
     let id = 100 + snapshot.connections.len() as u32;
     connection.id = ConnectionId(id.into());
     let process = Arc::make_mut(connection.contact.process.as_mut().unwrap());
-    (process.id, process.program) = (id, name.into());
+    process.id = id;
+    process.program = name.into();
     connection.contact.run = None;
     connection.contact.reads = ReadHistory::default();
 
@@ -138,9 +139,10 @@ fn add_group(snapshot: &mut ClusterSnapshot, name: &str, topics: &[&str], first_
         .insert(place, Arc::new(deliveries));
 }
 
-/// A Streams application with two internal topics, and a listener that retries through a topic of its own.
+/// A Streams application with two internal topics, and a listener that retries through a retry topic.
 pub fn streams_and_retries() -> Fixture {
-    let (changelog, repartition) = ("totals-sums-changelog", "totals-sums-repartition");
+    let changelog = "totals-sums-changelog";
+    let repartition = "totals-sums-repartition";
     let mut system = with_topics(&[
         "clicks",
         "orders",
@@ -151,12 +153,11 @@ pub fn streams_and_retries() -> Fixture {
     ]);
 
     add_service(&mut system, "web", &[], &["clicks", "orders"]);
-    let (reads, writes) = (
-        ["clicks", "orders", repartition],
-        ["sums", changelog, repartition],
-    );
+    let reads = ["clicks", "orders", repartition];
+    let writes = ["sums", changelog, repartition];
     add_service(&mut system, "totals", &reads, &writes);
-    let (reads, writes) = (["sums", "sums-retry"], ["orders", "sums-retry"]);
+    let reads = ["sums", "sums-retry"];
+    let writes = ["orders", "sums-retry"];
     add_service(&mut system, "billing", &reads, &writes);
     show(&system)
 }

@@ -8,9 +8,9 @@ use klar_model::Command;
 
 use super::fields::is_field;
 use crate::context::state::{TopicTab, UiState, ViewKey};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::fixture::Fixture;
 use crate::tests::harness::{SIZES, Window, open, state};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::{keystroke, typed};
 
 /// More stops than any window has.
@@ -253,8 +253,8 @@ fn enter_keeps_the_focus_in_a_filter_and_the_down_arrow_leaves_it() {
 
 #[test]
 fn by_keyboard_alone_a_record_reaches_a_consumer_of_a_new_topic() {
-    let mut live = LiveWindow::open(1);
-    let send = |live: &mut LiveWindow, strokes: &[Vec<Event>]| {
+    let mut live = ClusterWindow::open(1);
+    let send = |live: &mut ClusterWindow, strokes: &[Vec<Event>]| {
         live.window.input_mut().events.extend(strokes.concat());
         live.window.run_steps(3);
     };

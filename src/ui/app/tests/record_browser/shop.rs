@@ -171,13 +171,11 @@ fn start_shop() -> TestCluster {
         ("orders-value", ORDER_SCHEMA.replace("coupon", "voucher")),
         ("orders-value", ORDER_SCHEMA.to_owned()),
     ] {
-        let (subject, schema) = (
-            subject.into(),
-            SchemaSource {
-                text: text.into(),
-                ..SchemaSource::default()
-            },
-        );
+        let subject = subject.into();
+        let schema = SchemaSource {
+            text: text.into(),
+            ..SchemaSource::default()
+        };
         let command = RegistryCommand::Register { subject, schema };
         cluster.run(Command::Registry(command)).unwrap();
     }
@@ -189,7 +187,8 @@ fn start_shop() -> TestCluster {
     });
     for (group, offset) in [("archive", Offset(7)), ("billing", Offset(20))] {
         let offsets = (0..6).map(|index| ("orders".into(), PartitionIndex(index), offset));
-        let (group, offsets) = (group.into(), offsets.collect());
+        let group = group.into();
+        let offsets = offsets.collect();
         cluster
             .run(Command::CommitOffsets { group, offsets })
             .unwrap();
@@ -253,7 +252,9 @@ fn search(browse: &mut BrowseSnapshot, rows: &[Arc<BrowseRow>]) {
             FilterVerdict::Failed(why) => browse.filter_error = Some(why),
         }
     }
-    (browse.scanned, browse.of, browse.elapsed_ms) = (ORDERS as u64, ORDERS as u64, 412);
+    browse.scanned = ORDERS as u64;
+    browse.of = ORDERS as u64;
+    browse.elapsed_ms = 412;
     browse.state = match browse.query.from {
         BrowseFrom::LiveTail => BrowseState::Running,
         _ => BrowseState::Complete,

@@ -10,12 +10,12 @@ use klar_source::SnapshotSource as _;
 
 use super::state;
 use crate::context::state::{SelectedItem, TopicTab, ViewKey};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{SIZES, save_screenshot};
-use crate::tests::live_window::LiveWindow;
 
 const TOPIC: &str = "orders";
 
-fn execute(live: &mut LiveWindow, command: Command) {
+fn execute(live: &mut ClusterWindow, command: Command) {
     let id = live.source.send(command).unwrap();
     live.wait_until("the command", |now| {
         let outcome = now.outcome(id);
@@ -26,7 +26,7 @@ fn execute(live: &mut LiveWindow, command: Command) {
 }
 
 /// Writes the record with this offset, and waits until its request has been traced.
-fn produce(live: &mut LiveWindow, offset: i64) {
+fn produce(live: &mut ClusterWindow, offset: i64) {
     let record = ProduceOne {
         topic: TOPIC.to_owned(),
         value: Some(b"tea".to_vec()),
@@ -61,12 +61,12 @@ fn watched_page(now: &ClusterSnapshot) -> Option<&TrafficPage> {
 
 #[test]
 fn a_record_names_its_client_and_leads_to_its_request_while_that_is_kept() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     live.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     produce(&mut live, 0);
     execute(&mut live, Command::Traffic(TrafficCommand::Clear));
     produce(&mut live, 1);
-    let inspect = |live: &mut LiveWindow, offset| {
+    let inspect = |live: &mut ClusterWindow, offset| {
         let state = state(&mut live.window);
         state.open_tab(TOPIC, TopicTab::Records);
         let offset = Offset(offset);

@@ -84,7 +84,9 @@ fn an_unlocked_cluster_offers_nothing_that_needs_klars_own_brokers() {
 /// The undo chip sends any command, so it stands for every caller.
 #[test]
 fn commands_that_destroy_records_wait_for_the_exact_name() {
-    let (topic, partition, broker) = (|| "orders".to_owned(), PartitionIndex(0), FIRST);
+    let topic = || "orders".to_owned();
+    let partition = PartitionIndex(0);
+    let broker = FIRST;
 
     let cases = [
         (
@@ -245,7 +247,8 @@ fn one_typed_name_sends_each_marker_of_a_hanging_transaction_once() {
 
 #[test]
 fn a_setting_needs_the_name_unless_it_provably_keeps_records() {
-    let (known, unknown) = (unlocked().latest(), shop(DetailLevel::Placement).latest());
+    let known = unlocked().latest();
+    let unknown = shop(DetailLevel::Placement).latest();
     for (snapshot, key, value, asks) in [
         (&known, "retention.ms", Some("-1"), false),
         (&known, "retention.ms", Some("999999999999"), false),

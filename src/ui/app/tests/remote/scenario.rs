@@ -91,7 +91,8 @@ fn start_shop() -> TestCluster {
         cluster.call(what, |real| drop(real.wait_until(what, test).unwrap()));
     };
     let apply = |clients: &str, records: i64| {
-        let (name, text) = ("test".into(), format!("{TOPICS}\n{clients}"));
+        let name = "test".into();
+        let text = format!("{TOPICS}\n{clients}");
         let from = StartFrom::Text { name, text };
         cluster.run(Command::ApplyStart { from }).unwrap();
         wait("the records", &|now| {

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::features::produce::state::{ProducePanelState, produce_into};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::key_placement::{run, stored_values};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 const SHOP: &str = "syntax = \"proto3\"; message Item { string id = 1; } message Cart { string id = 1; int32 size = 2; }";
@@ -13,8 +13,8 @@ const CART: &[u8] = &[0, 0, 0, 0, 1, 2, 2];
 const BODY: &[u8] = &[10, 1, b'a'];
 
 /// Opens the panel on `shop`, which has this record if it has a value.
-fn open_shop(schema: Option<&str>, mut record: ProduceOne) -> LiveWindow {
-    let mut live = LiveWindow::open(1);
+fn open_shop(schema: Option<&str>, mut record: ProduceOne) -> ClusterWindow {
+    let mut live = ClusterWindow::open(1);
     run(&mut live, [create_topic("shop", 1, 1, &[])]);
     if let Some(text) = schema {
         let schema = SchemaSource {
@@ -45,20 +45,20 @@ fn with_value(value: &[u8]) -> ProduceOne {
     }
 }
 
-fn type_value(live: &mut LiveWindow, text: &str) {
+fn type_value(live: &mut ClusterWindow, text: &str) {
     let features = &mut state(&mut live.window).features;
     let panel = features.get_mut::<ProducePanelState>();
     panel.form.value.set_text(text);
 }
 
-fn click_when_shown(live: &mut LiveWindow, button: &str) {
+fn click_when_shown(live: &mut ClusterWindow, button: &str) {
     live.wait_for_text(button);
     live.wait_for_window(button, |window| !is_disabled(window, button));
     live.click(button);
 }
 
 /// Sends the form's record, and returns the topic's values.
-fn send(mut live: LiveWindow, button: &str) -> Arc<StoredValues> {
+fn send(mut live: ClusterWindow, button: &str) -> Arc<StoredValues> {
     click_when_shown(&mut live, button);
     live.wait_for_text("Written to shop-0");
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::features::produce::state::produce_into;
-use crate::tests::live_window::LiveWindow;
+use crate::tests::cluster_window::ClusterWindow;
 
 /// Replaces a field's text without waiting for the window to come to rest, which a live one never does.
 fn retype(window: &mut Window, field: &str, text: &str) {
@@ -16,7 +16,7 @@ fn retype(window: &mut Window, field: &str, text: &str) {
 
 #[test]
 fn a_user_turns_the_registry_on_evolves_a_schema_and_produces_with_it() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     let window = &mut live.window;
     on_list(state(window));
     settle_on_text(window, "Turn on the registry");

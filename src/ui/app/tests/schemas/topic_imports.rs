@@ -1,8 +1,8 @@
 //! The import dialog follows what a topic expects, on a real broker.
 
 use super::*;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::key_placement::{run, stored_values};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 const SHOP: &str = "syntax = \"proto3\"; message Item { string unit = 1; int32 value = 2; } message Cart { string unit = 1; int32 value = 2; }";
@@ -10,7 +10,7 @@ const SHOP: &str = "syntax = \"proto3\"; message Item { string unit = 1; int32 v
 const CART: &[u8] = &[0, 0, 0, 0, 1, 2, 2];
 const BODY: &[u8] = &[10, 1, b'a', 16, 3];
 
-fn import_into(live: &mut LiveWindow, topic: &str, answer: Option<&str>) -> Vec<Vec<u8>> {
+fn import_into(live: &mut ClusterWindow, topic: &str, answer: Option<&str>) -> Vec<Vec<u8>> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("carts.csv");
     std::fs::write(&path, "unit,value\na,3\n").unwrap();
@@ -40,7 +40,7 @@ fn import_into(live: &mut LiveWindow, topic: &str, answer: Option<&str>) -> Vec<
 
 #[test]
 fn an_import_offers_the_other_subjects_of_its_topic() {
-    let mut live = LiveWindow::running(1);
+    let mut live = ClusterWindow::running(1);
     live.cluster.start_registry().unwrap();
     run(&mut live, [create_topic("events", 1, 1, &[])]);
     for (id, name) in [(1, "placed"), (2, "cancelled")] {
@@ -81,7 +81,7 @@ fn an_import_offers_the_other_subjects_of_its_topic() {
 
 #[test]
 fn an_import_follows_the_topics_message_or_asks_for_it() {
-    let mut live = LiveWindow::running(1);
+    let mut live = ClusterWindow::running(1);
     let schema = SchemaSource {
         schema_type: SchemaType::Protobuf,
         text: SHOP.into(),
@@ -122,7 +122,7 @@ fn an_import_follows_the_topics_message_or_asks_for_it() {
 
 #[test]
 fn an_import_writes_numbers_where_the_topic_has_them() {
-    let mut live = LiveWindow::running(1);
+    let mut live = ClusterWindow::running(1);
     let cart = br#"{"unit":"a","value":3}"#;
     let first = ProduceOne {
         topic: "carts".into(),
@@ -139,7 +139,7 @@ fn an_import_writes_numbers_where_the_topic_has_them() {
 
 #[test]
 fn a_doubt_about_a_late_record_holds_back_the_whole_import() {
-    let mut live = LiveWindow::running(1);
+    let mut live = ClusterWindow::running(1);
     let first = ProduceOne {
         topic: "carts".into(),
         value: Some(b"{}".to_vec()),

@@ -14,9 +14,9 @@ use klar_widgets::topic_diagram::{MotionMode, set_motion_mode};
 
 use super::{MAX_ANIMATION_BYTES, open_cluster, screenshot_path, state_of, wait_for_records};
 use crate::shell::image_export::{GifWriter, MeshRasterizer};
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::shows;
 use crate::tests::held_record::{choose_setting, send_slowly, type_record};
-use crate::tests::live_window::LiveWindow;
 
 const FRAME_MS: u16 = 50;
 const MAX_FILMED_STEPS: usize = 8;
@@ -59,7 +59,7 @@ fn lost_record_in_overview() {
 }
 
 /// Presses `PageDown` and films each step, until the window shows this text.
-fn film_steps_until(live: &mut LiveWindow, frames: &mut Vec<Vec<ClippedShape>>, text: &str) {
+fn film_steps_until(live: &mut ClusterWindow, frames: &mut Vec<Vec<ClippedShape>>, text: &str) {
     for _ in 0..MAX_FILMED_STEPS {
         if shows(&live.window, text) {
             return;
@@ -97,7 +97,7 @@ fn topic_of_a_service() {
 }
 
 /// Runs the window on the wall clock, and returns its frames.
-fn film(live: &mut LiveWindow, seconds: u32) -> Vec<Vec<ClippedShape>> {
+fn film(live: &mut ClusterWindow, seconds: u32) -> Vec<Vec<ClippedShape>> {
     set_motion_mode(&live.window.ctx, MotionMode::Full);
     let start = Instant::now();
     let start_s = live.window.ctx.input(|input| input.time);
@@ -112,7 +112,7 @@ fn film(live: &mut LiveWindow, seconds: u32) -> Vec<Vec<ClippedShape>> {
     frames.collect()
 }
 
-fn save(live: LiveWindow, frames: Vec<Vec<ClippedShape>>, name: &str) {
+fn save(live: ClusterWindow, frames: Vec<Vec<ClippedShape>>, name: &str) {
     // The font atlas only grows, so its last state has the letters of every frame.
     let ctx = live.window.ctx.clone();
     let atlas = ImageDelta::full(ctx.fonts(|fonts| fonts.image()), TextureOptions::LINEAR);

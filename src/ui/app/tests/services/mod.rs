@@ -1,5 +1,5 @@
 //! A recorded broker with a user's services. klar tells applications apart by their processes, so each service is a
-//! process of its own: this test program under the service's name. A replay starts none.
+//! separate process: this test program under the service's name. A replay starts none.
 
 mod program;
 
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::tests::test_cluster::{TestCluster, in_memory};
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub enum Reading {
+pub enum ReadPattern {
     /// It commits this many records before the end of each partition.
     Behind(i64),
     /// It keeps seeking back to one record of partition 2.
@@ -24,7 +24,7 @@ pub enum Reading {
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub enum Writing {
+pub enum WritePattern {
     /// A backlog, and then four records a second to each partition.
     Steadily,
     /// This many records to each partition.
@@ -34,41 +34,41 @@ pub enum Writing {
 
 /// It reads as a group of its name, and has a default client id.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Service {
+pub struct ServicePlan {
     name: String,
-    reads: Vec<(String, Reading)>,
-    writes: Vec<(String, Writing)>,
+    reads: Vec<(String, ReadPattern)>,
+    writes: Vec<(String, WritePattern)>,
     lookups: Vec<String>,
     is_script: bool,
 }
 
-impl Service {
-    pub fn new(name: &str) -> Service {
-        Service {
+impl ServicePlan {
+    pub fn new(name: &str) -> ServicePlan {
+        ServicePlan {
             name: name.into(),
-            ..Service::default()
+            ..ServicePlan::default()
         }
     }
 
     /// It exits after its first records.
-    pub fn script(name: &str) -> Service {
-        Service {
+    pub fn script(name: &str) -> ServicePlan {
+        ServicePlan {
             is_script: true,
-            ..Service::new(name)
+            ..ServicePlan::new(name)
         }
     }
 
-    pub fn reads(mut self, topic: &str, how: Reading) -> Service {
+    pub fn reads(mut self, topic: &str, how: ReadPattern) -> ServicePlan {
         self.reads.push((topic.into(), how));
         self
     }
 
-    pub fn writes(mut self, topic: &str, how: Writing) -> Service {
+    pub fn writes(mut self, topic: &str, how: WritePattern) -> ServicePlan {
         self.writes.push((topic.into(), how));
         self
     }
 
-    pub fn looks_up(mut self, topic: &str) -> Service {
+    pub fn looks_up(mut self, topic: &str) -> ServicePlan {
         self.lookups.push(topic.into());
         self
     }
@@ -100,7 +100,7 @@ impl ServiceCluster {
     }
 
     /// Returns once the service has written and read for the first time.
-    pub fn start(&mut self, service: Service) {
+    pub fn start(&mut self, service: ServicePlan) {
         let what = format!("start {}", serde_json::to_string(&service).unwrap());
         self.cluster.call(&what, |real| {
             let address = real.bootstrap().split(',').next().unwrap();
@@ -113,7 +113,7 @@ impl ServiceCluster {
     }
 }
 
-fn spawn(address: &str, service: &Service) -> (ServerProcess, TempDir) {
+fn spawn(address: &str, service: &ServicePlan) -> (ServerProcess, TempDir) {
     // A process is named after its file, and a hard link cannot leave its file system.
     let this_program = std::env::current_exe().unwrap();
     let dir = tempfile::tempdir_in(this_program.parent().unwrap()).unwrap();

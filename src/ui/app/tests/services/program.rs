@@ -1,4 +1,4 @@
-//! What the process of a [`Service`] runs. It sends its requests itself, because klar's clients avoid its mistakes.
+//! The program that runs a [`ServicePlan`]. It sends its requests itself, because klar's clients avoid its mistakes.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -17,7 +17,7 @@ use klar_protocol::records::BatchBuilder;
 use klar_protocol::request::RequestHeader;
 use klar_protocol::{ApiKey, Item, WireReader, WireWriter, encode_versioned, response};
 
-use super::{Reading, Service, Writing};
+use super::{ReadPattern, ServicePlan, WritePattern};
 use crate::tests::fixture::scatter;
 
 pub const ENTRY: &str = "tests::services::program::run";
@@ -37,7 +37,7 @@ fn run() {
     let Ok(task) = std::env::var(TASK_VARIABLE) else {
         return;
     };
-    let (address, service): (String, Service) = serde_json::from_str(&task).unwrap();
+    let (address, service): (String, ServicePlan) = serde_json::from_str(&task).unwrap();
 
     // The input ends with the test, however that ends.
     std::thread::spawn(|| {
@@ -65,7 +65,7 @@ fn run() {
 }
 
 struct ServiceClient<'a> {
-    service: &'a Service,
+    service: &'a ServicePlan,
     stream: TcpStream,
     /// The partitions of its topics. A missing topic has none.
     partitions: BTreeMap<String, Vec<i32>>,
@@ -76,7 +76,7 @@ struct ServiceClient<'a> {
 }
 
 impl<'a> ServiceClient<'a> {
-    fn connect(address: &str, service: &'a Service) -> ServiceClient<'a> {
+    fn connect(address: &str, service: &'a ServicePlan) -> ServiceClient<'a> {
         let mut client = ServiceClient {
             service,
             stream: TcpStream::connect(address).unwrap(),
@@ -202,13 +202,13 @@ impl<'a> ServiceClient<'a> {
         let service = self.service;
         for (topic, how) in &service.writes {
             let count = match (*how, is_first_time) {
-                (Writing::Steadily, true) => BACKLOG_RECORDS,
-                (Writing::Once(count), true) => count,
-                (Writing::Once(_), false) => continue,
-                (Writing::Steadily, false) | (Writing::TooLarge, _) => 1,
+                (WritePattern::Steadily, true) => BACKLOG_RECORDS,
+                (WritePattern::Once(count), true) => count,
+                (WritePattern::Once(_), false) => continue,
+                (WritePattern::Steadily, false) | (WritePattern::TooLarge, _) => 1,
             };
             for partition in self.partitions[topic].clone() {
-                self.produce(topic, partition, count, *how == Writing::TooLarge);
+                self.produce(topic, partition, count, *how == WritePattern::TooLarge);
             }
         }
 
@@ -226,7 +226,8 @@ impl<'a> ServiceClient<'a> {
         for _ in 0..count {
             self.records_written += 1;
             let number = self.records_written;
-            let (first, second) = (scatter(number), scatter(!number) >> 16);
+            let first = scatter(number);
+            let second = scatter(!number) >> 16;
             let key = format!("{first:08x}-{second:04x}-4172-9944-{number:012x}");
             let mut value = format!(r#"{{"order":{number},"sku":"{key}"}}"#).into_bytes();
             if is_too_large {
@@ -251,18 +252,18 @@ impl<'a> ServiceClient<'a> {
         assert_eq!(error != 0, is_too_large, "error {error}");
     }
 
-    fn consume(&mut self, topic: &'a str, partition: i32, how: Reading) {
+    fn consume(&mut self, topic: &'a str, partition: i32, how: ReadPattern) {
         let from = match self.positions.get(&(topic, partition)) {
             Some(position) => *position,
-            None if how == Reading::FromEnd => self.end_offset(topic, partition),
+            None if how == ReadPattern::FromEnd => self.end_offset(topic, partition),
             None => 0,
         };
         let end = self.fetch(topic, partition, from);
 
         let (position, committed) = match how {
-            Reading::Stuck if partition == 2 => (STUCK_OFFSET, STUCK_OFFSET),
-            Reading::Behind(lag) => (end, end - lag),
-            Reading::Stuck | Reading::FromEnd => (end, end),
+            ReadPattern::Stuck if partition == 2 => (STUCK_OFFSET, STUCK_OFFSET),
+            ReadPattern::Behind(lag) => (end, end - lag),
+            ReadPattern::Stuck | ReadPattern::FromEnd => (end, end),
         };
         self.positions.insert((topic, partition), position);
         self.commit(topic, partition, committed);

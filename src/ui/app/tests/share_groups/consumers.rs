@@ -51,7 +51,8 @@ fn a_member_is_added_from_the_page() {
     click(&mut window, "Start consuming");
     assert_eq!(fixture.commands(), [], "an application is a member");
     confirm(&mut window, GROUP);
-    let (plan, members) = (scenario::plan(ShareBehaviour::Accept), 1);
+    let plan = scenario::plan(ShareBehaviour::Accept);
+    let members = 1;
     let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
 }
@@ -118,7 +119,8 @@ fn an_application_lists_share_consumers_and_a_crashed_one_can_be_restarted() {
     assert!(window.query_by_label("Accept, consumer 2").is_none());
     click(&mut window, "Restart consumer 2");
     confirm(&mut window, GROUP);
-    let (plan, members) = (scenario::plan(ShareBehaviour::Hang), 1);
+    let plan = scenario::plan(ShareBehaviour::Hang);
+    let members = 1;
     let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
     state(&mut window).dialog = None;

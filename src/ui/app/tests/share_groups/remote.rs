@@ -18,7 +18,8 @@ use crate::tests::remote::scenario::edit_remote;
 use crate::tests::remote::{leaks, painted};
 
 fn unlocked(view: &ClusterSnapshot) -> Fixture {
-    let (fixture, until) = (Fixture::recorded(view.clone()), view.time.plus_ms(300_000));
+    let fixture = Fixture::recorded(view.clone());
+    let until = view.time.plus_ms(300_000);
     edit_remote(&fixture, move |remote| remote.unlocked_until = Some(until));
     fixture
 }
@@ -72,7 +73,8 @@ fn every_command_that_changes_the_group_waits_for_its_name() {
         group: group(),
         offsets: vec![(TOPIC.into(), FIRST, Offset(50))],
     });
-    let (plan, members) = (scenario::plan(ShareBehaviour::Accept), 2);
+    let plan = scenario::plan(ShareBehaviour::Accept);
+    let members = 2;
     let join = Command::share(ShareCommand::StartConsumers { plan, members });
     let limit = "share.delivery.count.limit";
     for (command, row) in [

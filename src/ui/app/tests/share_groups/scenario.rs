@@ -96,12 +96,14 @@ fn deliver_mails(cluster: &TestCluster) -> Arc<ClusterSnapshot> {
         run(ShareCommand::Acknowledge { id, how });
     };
     let join = |id, offset| {
-        let (plan, members) = (plan(ShareBehaviour::Manual), 1);
+        let plan = plan(ShareBehaviour::Manual);
+        let members = 1;
         run(ShareCommand::StartConsumers { plan, members });
         await_held(id, offset, 1);
     };
 
-    let (group, offsets) = (GROUP.into(), vec![(TOPIC.into(), FIRST, Offset(33))]);
+    let group = GROUP.into();
+    let offsets = vec![(TOPIC.into(), FIRST, Offset(33))];
     run(ShareCommand::ResetOffsets { group, offsets });
     (1..=3).zip(33..).for_each(|(id, offset)| join(id, offset));
 
@@ -143,7 +145,8 @@ fn start_cluster() -> TestCluster {
     settings.push(("group.share.record.lock.duration.ms".into(), "55000".into()));
     let cluster = TestCluster::shared("share-group", in_memory(1, settings));
 
-    let (name, text) = ("test".into(), START_FILE.into());
+    let name = "test".into();
+    let text = START_FILE.into();
     let from = StartFrom::Text { name, text };
     cluster.run(Command::ApplyStart { from }).unwrap();
     for offset in 0..50 {
@@ -275,7 +278,9 @@ pub fn crowded() -> Fixture {
         }));
         state.start_offset = Some(Offset(START));
         state.truncated_from = Some(Offset(START + MAX_SHARE_RANGES_SHOWN as i64));
-        (state.locked_count, state.completed_count, state.archived) = (2_000, 0, Vec::new());
+        state.locked_count = 2_000;
+        state.completed_count = 0;
+        state.archived = Vec::new();
 
         group.partitions.extend((1..48).map(|index| {
             Arc::new(SharePartitionSnapshot {
@@ -288,16 +293,21 @@ pub fn crowded() -> Fixture {
     let mut snapshot = fixture.latest().as_ref().clone();
     let topic = snapshot.topics.iter_mut().find(|one| one.name == TOPIC);
     let logs = &mut Arc::make_mut(topic.unwrap()).partitions;
-    let (mut log, end) = (logs.remove(0), Offset(START + 90_000));
-    (log.log_end, log.high_watermark, log.last_stable) = (end, end, end);
+    let mut log = logs.remove(0);
+    let end = Offset(START + 90_000);
+    log.log_end = end;
+    log.high_watermark = end;
+    log.last_stable = end;
     logs.extend((0..48).map(PartitionIndex).map(|index| PartitionSnapshot {
         index,
         ..log.clone()
     }));
 
     // The start offset gets `mail-10`.
-    let (lane, shift) = (Arc::make_mut(&mut snapshot.lanes[0]), START - 10);
-    (lane.from, lane.to) = (lane.from + shift, lane.to + shift);
+    let lane = Arc::make_mut(&mut snapshot.lanes[0]);
+    let shift = START - 10;
+    lane.from += shift;
+    lane.to += shift;
     lane.cells.iter_mut().for_each(|cell| cell.offset += shift);
     Fixture::recorded(snapshot)
 }

@@ -209,7 +209,8 @@ fn a_stall_that_extends_a_lock_does_not_shorten_the_silence() {
         else {
             panic!("offset 45 has no lock");
         };
-        (*locked_at, *expires_at) = (locked_at.plus_ms(16_000), expires_at.plus_ms(16_000));
+        *locked_at = locked_at.plus_ms(16_000);
+        *expires_at = expires_at.plus_ms(16_000);
     });
     let window = open(&fixture, on_tab(ShareGroupTab::Records));
     window.get_by_label("klar-consumer-2: silent for 26 s");

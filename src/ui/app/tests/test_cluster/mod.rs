@@ -181,7 +181,8 @@ impl TestCluster {
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
     ) -> Result<(), String> {
-        let (key, value) = (key.as_ref(), value.as_ref());
+        let key = key.as_ref();
+        let value = value.as_ref();
         let what = format!("{topic} gets {}", [key, value].join(&b' ').escape_ascii());
         self.try_call(&what, |cluster| cluster.produce(topic, key, value))
     }

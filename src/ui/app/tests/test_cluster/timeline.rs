@@ -356,7 +356,7 @@ fn a_snapshot_and_its_time_come_only_after_the_recorded_command() {
         if times.len() == 3 {
             assert_eq!(source.send(Command::FreezeReplication), Some(CommandId(7)));
         }
-        (times.len() == 4).then_some(()).ok_or("")
+        if times.len() == 4 { Ok(()) } else { Err("") }
     });
     assert_eq!(times, [0, 0, 0, 250]);
 }

@@ -10,7 +10,7 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::tests::fixture::{Fixture, key_at};
-use crate::tests::services::{Service, ServiceCluster};
+use crate::tests::services::{ServiceCluster, ServicePlan};
 use crate::tests::test_cluster::TestCluster;
 
 pub const DEAD: BrokerId = BrokerId(2);
@@ -31,7 +31,7 @@ struct FailureSnapshots {
 
 static SNAPSHOTS: LazyLock<FailureSnapshots> = LazyLock::new(|| {
     let mut shop = ServiceCluster::on(start_cluster());
-    shop.start(Service::new("checkout"));
+    shop.start(ServicePlan::new("checkout"));
     let cluster = &shop.cluster;
 
     outrun_follower(cluster, "payments", 0, "broker-3", 30);

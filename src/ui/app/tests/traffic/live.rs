@@ -7,13 +7,13 @@ use klar_model::*;
 use super::state;
 use crate::context::state::ViewKey;
 use crate::features::traffic::state::open_request;
+use crate::tests::cluster_window::ClusterWindow;
 use crate::tests::harness::{SIZES, save_screenshot};
-use crate::tests::live_window::LiveWindow;
 use crate::tests::values::create_topic;
 
 #[test]
 fn a_refused_write_is_listed_and_explained_and_a_record_finds_its_request() {
-    let mut live = LiveWindow::open(1);
+    let mut live = ClusterWindow::open(1);
     live.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     state(&mut live.window).go_to(ViewKey::Traffic);
     live.send(create_topic("orders", 1, 1, &[]));

@@ -23,7 +23,7 @@ const START_FILE: &str = r#"topic = [{ name = "orders", partitions = 3 }]
     producer = [{ topic = "orders", key = "ana", value = "paid", rate = 20 }]
     consumer = [{ group = "billing", topic = "orders" }]"#;
 
-struct Trace {
+struct RecordedTraffic {
     snapshot: Arc<ClusterSnapshot>,
     failed: Arc<RequestDetail>,
     retry: Arc<RequestDetail>,
@@ -31,7 +31,7 @@ struct Trace {
     kinds: Vec<Arc<RequestDetail>>,
 }
 
-static TRACE: LazyLock<Trace> = LazyLock::new(|| {
+static TRAFFIC: LazyLock<RecordedTraffic> = LazyLock::new(|| {
     let cluster = TestCluster::shared("traffic", in_memory(3, steady_settings()));
     start_clients(&cluster);
 
@@ -65,7 +65,7 @@ static TRACE: LazyLock<Trace> = LazyLock::new(|| {
         }),
         ..SnapshotFocus::default()
     });
-    Trace {
+    RecordedTraffic {
         snapshot: cluster.wait_until("the record", |now| now.record_fields.is_some()),
         failed,
         retry,
@@ -86,7 +86,8 @@ fn start_clients(cluster: &TestCluster) {
             .unwrap();
     }
 
-    let (name, text) = ("test".into(), START_FILE.into());
+    let name = "test".into();
+    let text = START_FILE.into();
     let from = StartFrom::Text { name, text };
     cluster.run(Command::ApplyStart { from }).unwrap();
     cluster.wait_until("two seconds of records", |now| {
@@ -124,16 +125,16 @@ pub fn writer_of(offset: Offset) -> RequestSelection {
 
 fn recorded(id: u64) -> &'static RequestDetail {
     match TraceId(id) {
-        FAILED => &TRACE.failed,
-        RETRY => &TRACE.retry,
-        _ => &TRACE.kinds[id as usize % TRACE.kinds.len()],
+        FAILED => &TRAFFIC.failed,
+        RETRY => &TRAFFIC.retry,
+        _ => &TRAFFIC.kinds[id as usize % TRAFFIC.kinds.len()],
     }
 }
 
 pub fn request(id: u64) -> TracedRequest {
     TracedRequest {
         id: TraceId(id),
-        time: TRACE.snapshot.wall_time().plus_ms(id as i64 * 7 - 1_000),
+        time: TRAFFIC.snapshot.wall_time().plus_ms(id as i64 * 7 - 1_000),
         ..TracedRequest::clone(&recorded(id).summary)
     }
 }
@@ -144,7 +145,7 @@ pub fn detail(summary: TracedRequest) -> RequestDetail {
         .explanation
         .iter_mut()
         .flat_map(|one| &mut one.reactions);
-    for reaction in reactions.filter(|one| one.request == TRACE.retry.summary.id) {
+    for reaction in reactions.filter(|one| one.request == TRAFFIC.retry.summary.id) {
         reaction.request = RETRY;
     }
     detail.summary = Arc::new(summary);
@@ -192,10 +193,10 @@ pub fn serve_ids(fixture: &Fixture, ids: RangeInclusive<u64>) {
 
 /// The cluster, with the requests 1 to 60.
 pub fn shop() -> Fixture {
-    // The inspector searches the requests only for a record whose timeline is no longer kept.
+    // The inspector searches the requests only for a record whose timeline was evicted.
     let fixture = Fixture::recorded(ClusterSnapshot {
         record_timelines: Default::default(),
-        ..ClusterSnapshot::clone(&TRACE.snapshot)
+        ..ClusterSnapshot::clone(&TRAFFIC.snapshot)
     });
     serve_ids(&fixture, 1..=60);
     fixture

@@ -68,7 +68,8 @@ fn a_miss_in_a_paused_list_is_not_remembered() {
 fn a_default_client_id_gives_way_to_the_application() {
     // At another address, the connection only has the id of an earlier one.
     let retry = request(RETRY.0);
-    let (broker, id) = (retry.broker, retry.connection);
+    let broker = retry.broker;
+    let id = retry.connection;
     for (peer, expected) in [
         (retry.address.clone(), "checkout"),
         ("127.0.0.1:1".into(), "rdkafka"),
@@ -84,7 +85,9 @@ fn a_default_client_id_gives_way_to_the_application() {
                 .connections
                 .retain(|one| (one.broker, one.id) == (broker, id));
             let one = &mut snapshot.connections[0];
-            (one.own, one.client_id, one.peer) = (false, "rdkafka".into(), peer.clone());
+            one.own = false;
+            one.client_id = "rdkafka".into();
+            one.peer.clone_from(&peer);
             one.contact = ConnectionHistory::default();
             one.contact.activity.on_group_lookup("checkout");
         });

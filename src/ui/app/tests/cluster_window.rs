@@ -38,7 +38,7 @@ impl SnapshotSource for FixedSnapshotSource {
 }
 
 /// A window on real brokers, or on their recording.
-pub struct LiveWindow {
+pub struct ClusterWindow {
     pub cluster: TestCluster,
     pub source: ClusterSource,
     pub pinned: PinnedSource,
@@ -48,29 +48,29 @@ pub struct LiveWindow {
 }
 
 /// Clicks a control without the pointer, once it is there.
-pub fn click(live: &mut LiveWindow, label: &str) {
+pub fn click(live: &mut ClusterWindow, label: &str) {
     live.wait_for_window(label, |window| window.query_by_label(label).is_some());
     live.window.get_by_label(label).click_accesskit();
     live.window.run_steps(2);
 }
 
-impl LiveWindow {
-    pub fn open(brokers: u32) -> LiveWindow {
-        LiveWindow::with_settings(brokers, Vec::new())
+impl ClusterWindow {
+    pub fn open(brokers: u32) -> ClusterWindow {
+        ClusterWindow::with_settings(brokers, Vec::new())
     }
 
-    pub fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> LiveWindow {
-        LiveWindow::on(in_memory(brokers, settings))
+    pub fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> ClusterWindow {
+        ClusterWindow::on(in_memory(brokers, settings))
     }
 
     /// See [`TestCluster::running`].
-    pub fn running(brokers: u32) -> LiveWindow {
-        LiveWindow::on_cluster(TestCluster::with_running_brokers(brokers))
+    pub fn running(brokers: u32) -> ClusterWindow {
+        ClusterWindow::on_cluster(TestCluster::with_running_brokers(brokers))
     }
 
     /// The Cluster view of three brokers, once a producer has written some records to a topic with one partition.
-    pub fn with_flowing_orders(replicas: i16) -> LiveWindow {
-        let mut live = LiveWindow::open(3);
+    pub fn with_flowing_orders(replicas: i16) -> ClusterWindow {
+        let mut live = ClusterWindow::open(3);
         live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
         live.send(create_topic(TOPIC, 1, replicas, &[]));
         live.wait_until("the topic", |now| in_sync(now) == replicas as usize);
@@ -81,15 +81,15 @@ impl LiveWindow {
         live
     }
 
-    pub fn on(config: ClusterConfig) -> LiveWindow {
-        LiveWindow::on_cluster(TestCluster::start(config))
+    pub fn on(config: ClusterConfig) -> ClusterWindow {
+        ClusterWindow::on_cluster(TestCluster::start(config))
     }
 
-    pub fn on_cluster(cluster: TestCluster) -> LiveWindow {
+    pub fn on_cluster(cluster: TestCluster) -> ClusterWindow {
         let source = cluster.source.clone();
         let pinned = PinnedSource::on_cluster(&cluster);
         let window = pinned.open_window(pinned.app(), SIZES[0]);
-        LiveWindow {
+        ClusterWindow {
             cluster,
             source,
             pinned,
