@@ -85,16 +85,57 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
     size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()
 }
 
-/// The size of the shareable parts of a snapshot that its neighbour does not share.
-pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usize {
+/// The sizes of a snapshot's changed topics, without their configurations.
+///
+/// A frame is measured when it is added and again when it is evicted. With these, its partitions are read only once.
+#[derive(Debug, Default)]
+pub struct TopicSizes {
+    /// Sorted. The snapshot keeps its topics alive, so no other topic can get one of these addresses.
+    by_address: Vec<(usize, usize)>,
+}
+
+impl TopicSizes {
+    pub fn of_changed(snapshot: &ClusterSnapshot, previous: &ClusterSnapshot) -> TopicSizes {
+        let mut by_address = Vec::new();
+        for_each_unshared(&snapshot.topics, &previous.topics, by_name, |topic, _| {
+            by_address.push((address_of(topic), of_topic_without_configs(topic)));
+        });
+
+        by_address.sort_unstable();
+        by_address.shrink_to_fit();
+        TopicSizes { by_address }
+    }
+
+    fn get_or_measure(&self, topic: &TopicSnapshot) -> usize {
+        let sizes = &self.by_address;
+        match sizes.binary_search_by_key(&address_of(topic), |(address, _)| *address) {
+            Ok(index) => sizes[index].1,
+            Err(_) => of_topic_without_configs(topic),
+        }
+    }
+}
+
+fn address_of(topic: &TopicSnapshot) -> usize {
+    std::ptr::from_ref(topic).addr()
+}
+
+fn by_name(a: &TopicSnapshot, b: &TopicSnapshot) -> Ordering {
+    a.name.cmp(&b.name)
+}
+
+/// The size of the shareable parts of a snapshot that its neighbour does not share. `sizes` belong to `snapshot`.
+pub fn of_shared(
+    snapshot: &ClusterSnapshot,
+    sizes: &TopicSizes,
+    neighbour: &ClusterSnapshot,
+) -> usize {
     let mut bytes = 0;
-    let by_name = |a: &TopicSnapshot, b: &TopicSnapshot| a.name.cmp(&b.name);
     for_each_unshared(
         &snapshot.topics,
         &neighbour.topics,
         by_name,
         |topic, counterpart| {
-            bytes += of_topic(topic, counterpart);
+            bytes += sizes.get_or_measure(topic) + of_configs(topic, counterpart);
         },
     );
     for_each_unshared(
@@ -163,19 +204,28 @@ fn traced_requests(snapshot: &ClusterSnapshot) -> &[Arc<TracedRequest>] {
 
 /// The size of a topic. Its configurations are not counted if it shares them with `before`.
 pub fn of_topic(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize {
+    of_topic_without_configs(topic) + of_configs(topic, before)
+}
+
+/// Includes the topic's entry in [`TopicSizes`].
+fn of_topic_without_configs(topic: &TopicSnapshot) -> usize {
     let partitions: usize = topic.partitions.iter().map(owned_by_partition).sum();
-    let bytes = ALLOCATION_OVERHEAD
+    ALLOCATION_OVERHEAD
         + size_of::<TopicSnapshot>()
+        + size_of::<(usize, usize)>()
         + of_list(topic.name.as_bytes())
         + of_list(&topic.partitions)
-        + partitions;
+        + partitions
+}
+
+fn of_configs(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize {
     if before.is_some_and(|before| Arc::ptr_eq(&before.configs, &topic.configs)) {
-        return bytes;
+        return 0;
     }
     let configs = topic.configs.iter();
     let one =
         |config: &ConfigValue| size_of::<ConfigValue>() + config.value.len() + ALLOCATION_OVERHEAD;
-    bytes + configs.map(one).sum::<usize>()
+    configs.map(one).sum()
 }
 
 /// What a partition has allocated. The window measures every changed partition several times a second, and walking
@@ -523,6 +573,34 @@ mod tests {
             (walked..walked * 3 / 2).contains(&computed),
             "{computed} and {walked}"
         );
+    }
+
+    #[test]
+    fn remembered_sizes_give_the_same_total_as_measuring() {
+        let topic = |name: &str, partitions| {
+            Arc::new(TopicSnapshot {
+                name: name.into(),
+                partitions: vec![PartitionSnapshot::default(); partitions],
+                ..TopicSnapshot::default()
+            })
+        };
+        let with_topics = |topics| ClusterSnapshot {
+            topics,
+            ..ClusterSnapshot::default()
+        };
+        let resting = topic("b", 2);
+        let previous = with_topics(vec![topic("a", 1), Arc::clone(&resting)]);
+        let snapshot = with_topics(vec![topic("a", 5), resting, topic("c", 9)]);
+        let next = with_topics(vec![Arc::clone(&snapshot.topics[0]), topic("b", 3)]);
+
+        let sizes = TopicSizes::of_changed(&snapshot, &previous);
+        assert_eq!(sizes.by_address.len(), 2);
+        for neighbour in [&previous, &next] {
+            assert_eq!(
+                of_shared(&snapshot, &sizes, neighbour),
+                of_shared(&snapshot, &TopicSizes::default(), neighbour)
+            );
+        }
     }
 
     #[test]

@@ -28,6 +28,7 @@ use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, Even
 pub use self::appendix::{MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix};
 pub use self::failed_test::FailedTest;
 pub use self::lines::{MAGIC, RecordingError, to_json};
+use self::memory_size::TopicSizes;
 pub use self::recorder::{
     DENSE_AFTER_EVENT_US, KEPT_BYTES, KEPT_US, SnapshotRecorder, has_notable_event_after,
 };
@@ -53,6 +54,8 @@ pub struct RecordedFrame {
     settings: Arc<Vec<BrokerSettingList>>,
     /// The memory that no other snapshot shares.
     own_bytes: usize,
+    /// Set when the frame is added to a recording.
+    topic_sizes: TopicSizes,
 }
 
 /// Recorded snapshots, oldest first. A clone shares them.
@@ -181,13 +184,18 @@ impl SnapshotRecording {
             seen,
             unseen_before: unseen_before && last.is_some(),
             own_bytes: memory_size::of_own(&snapshot),
+            topic_sizes: TopicSizes::default(),
             snapshot,
             settings,
         });
     }
 
-    fn add(&mut self, frame: RecordedFrame) {
+    fn add(&mut self, mut frame: RecordedFrame) {
         let last = self.frames.back();
+        if let Some(last) = last {
+            frame.topic_sizes = TopicSizes::of_changed(&frame.snapshot, &last.snapshot);
+        }
+
         self.bytes += frame.unshared_bytes(last.map(AsRef::as_ref));
         self.frames.push_back(Arc::new(frame));
     }
@@ -227,7 +235,8 @@ impl RecordedFrame {
         };
         let none = ClusterSnapshot::default();
         let snapshot = neighbour.map_or(&none, |neighbour| &neighbour.snapshot);
-        self.own_bytes + settings + memory_size::of_shared(&self.snapshot, snapshot)
+        let parts = memory_size::of_shared(&self.snapshot, &self.topic_sizes, snapshot);
+        self.own_bytes + settings + parts
     }
 }
 

@@ -362,6 +362,7 @@ impl RecordingLoader {
             settings: resolve(&self.settings, snapshot.settings, "list of settings")?,
             snapshot: rest,
             own_bytes,
+            topic_sizes: memory_size::TopicSizes::default(),
         });
         Ok(())
     }

@@ -11,6 +11,7 @@ use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use super::lines::{RecordingError, RecordingLine, RecordingLineWriter, open_lines};
+use super::memory_size::TopicSizes;
 use super::reader::RecordingLoader;
 use super::writer::PartIndex;
 use super::{BrokerSettingList, RecordedFrame};
@@ -73,6 +74,7 @@ impl<'a> SnapshotStreamWriter<'a> {
             snapshot,
             settings: Arc::clone(&self.settings),
             own_bytes: 0,
+            topic_sizes: TopicSizes::default(),
         };
         let mut stored = self.parts.index_snapshot(&frame, lines)?;
         stored.details = Some(self.parts.index_details(&frame.snapshot, lines)?);

@@ -130,7 +130,7 @@ fn snapshot_is_restored_and_shares_unchanged_parts() {
     assert!(Arc::ptr_eq(&resting(0), &resting(1)));
     assert!(
         kept.frame(1).unwrap().unshared_bytes(kept.frame(0))
-            < memory_size::of_shared(&second, &ClusterSnapshot::default())
+            < memory_size::of_shared(&second, &TopicSizes::default(), &ClusterSnapshot::default())
     );
     // The index for a time between snapshots, and for one before all of them.
     assert_eq!(kept.index_at(first.time.plus_ms(999)), Some(0));
