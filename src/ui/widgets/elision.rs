@@ -116,7 +116,8 @@ pub(super) fn cut_at_end(
 
     // epaint shapes a whole text before it cuts it, and most of a record's value is never seen.
     let enough = (width.max(0.0) / (MIN_MONO_ADVANCE * font.size) + 2.0) as usize;
-    if font.family == FontFamily::Monospace && line.len() > enough && line.is_ascii() {
+    let has_ascii_start = line.len() > enough && line.as_bytes()[..enough].is_ascii();
+    if font.family == FontFamily::Monospace && has_ascii_start {
         let mut galley = Galley::clone(&ui.painter().layout_job(job_of(&line[..enough])));
         galley.job = Arc::new(job_of(&line));
         return Arc::new(galley);
@@ -177,7 +178,8 @@ mod tests {
     fn a_long_value_is_cut_as_if_all_of_it_had_been_laid_out() {
         let ctx = Context::default();
         theme::install(&ctx);
-        let text = r#"{"id": 17, "city": "Oslo"} "#.repeat(10);
+        // Only the visible start has to be ASCII.
+        let text = r#"{"id": 17, "city": "Oslo"} "#.repeat(10) + "Tromsø…";
 
         let mut output = ctx.run_ui(egui::RawInput::default(), |ui| {
             for width in [30.0, 200.0, 900.0] {
