@@ -6,6 +6,9 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_connection::ClusterAccess;
 use klar_model::*;
 use klar_protocol::ApiKey;
+use klar_protocol::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
 use klar_protocol::messages::fetch::FetchResponse;
 use klar_protocol::records::batches;
 use serde_json::{Value, json};
@@ -359,6 +362,77 @@ fn a_continued_resend_passes_over_what_another_partition_has_acknowledged() {
     ctl(&klar, "heal");
     ctl(&klar, &line);
     assert_eq!(values(&klar, "orders"), ["02", "13"]);
+}
+
+/// Deletes the dead letters below an offset.
+fn delete_letters(klar: &Klar, offset: i64) {
+    let partition = DeleteRecordsPartition {
+        partition_index: 0,
+        offset,
+    };
+    let request = DeleteRecordsRequest {
+        topics: vec![DeleteRecordsTopic {
+            name: "dlt".into(),
+            partitions: vec![partition],
+        }],
+        timeout_ms: 30_000,
+    };
+    let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
+    let response = client.call(ApiKey::DeleteRecords, 2, |writer| {
+        request.encode(writer, 2).unwrap()
+    });
+    response.unwrap();
+
+    let left = ctl(klar, "consume dlt").lines().count();
+    assert_eq!(left, 4 - offset as usize);
+}
+
+#[test]
+fn a_continued_resend_does_not_need_the_records_that_were_sent() {
+    let klar = start();
+    write_letters(&klar);
+
+    // A resend asks for its producer id between its two passes.
+    let rule = "--api InitProducerId --client klar-resend --error COORDINATOR_LOAD_IN_PROGRESS";
+    ctl(&klar, &format!("inject {rule}"));
+    let mut resend = command();
+    resend.args(["ctl", "--data-dir", &klar.ready.data_dir]);
+    resend.args(["resend", "dlt", "--to-origin", "--offsets", "0:0-4"]);
+    resend.args(["--already-sent", "0:0-1,0:2-3"]);
+    let resend = resend
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    eventually("the records are checked", || {
+        let hits = klar.snapshot()["injections"][0]["hits"].as_u64();
+        hits.filter(|hits| *hits > 0)
+    });
+
+    delete_letters(&klar, 1);
+    ctl(&klar, "heal");
+    let output = resend.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(values(&klar, "orders"), ["", "13"]);
+}
+
+#[test]
+fn a_previewed_continuation_does_not_need_the_records_that_were_sent() {
+    let klar = start();
+    write_letters(&klar);
+    let remote = Watcher::open(ClusterAccess::open(Some(&klar.ready.bootstrap), None).unwrap());
+    remote.until("it connects", |snapshot| snapshot.topic("dlt").is_some());
+    remote.run(Command::Unlock { minutes: 60 }).unwrap();
+    let resend = |request: &ResendRequest| remote.run(Command::Resend(Box::new(request.clone())));
+
+    let mut request = ResendRequest::preview(1, ExportPlan::default(), None);
+    request.source.topic = "dlt".into();
+    request.already_sent = "0:0-1,0:2-3".into();
+    let preview = resend(&request).unwrap().resend.unwrap();
+
+    delete_letters(&klar, 1);
+    resend(&request.confirmed(&preview)).unwrap();
+    assert_eq!(values(&klar, "orders"), ["", "13"]);
 }
 
 #[test]

@@ -154,7 +154,8 @@ impl<'a> CheckedResend<'a> {
             let span = (records[0].offset, end);
             self.preview.spans.push((*partition, span));
 
-            for record in records {
+            // A record that was sent before may be compacted away until the preview is confirmed.
+            for record in records.iter().filter(|record| !record.is_written) {
                 (partition.0, record.offset.0, record.fingerprint).hash(&mut hasher);
             }
         }

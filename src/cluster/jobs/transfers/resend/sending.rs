@@ -89,27 +89,29 @@ impl<'a> RecordResender<'a> {
         let driver = context.driver().await?.in_cluster_time();
         let mut source = TopicRangeReader::new(driver, CLIENT_ID, range, request.isolation);
 
-        // The index of each partition's next checked record.
+        // For each partition, the index of the first checked record that this pass has not dealt with.
         let mut positions = BTreeMap::<PartitionIndex, usize>::new();
         while source.wait(|_| reporter.update(self.progress())).await? {
             while let Some((offset, record)) = source.next() {
                 let partition = record.partition.unwrap_or_default();
                 let index = positions.entry(partition).or_default();
-                let next = self.checked.records[&partition].get(*index);
-                let Some(next) = next.filter(|next| next.offset <= offset) else {
-                    continue;
-                };
+                let records = &self.checked.records[&partition];
+                *index = next_unwritten(records, *index);
 
-                if !next.is_written {
+                if records
+                    .get(*index)
+                    .is_some_and(|next| next.offset <= offset)
+                {
                     self.add(*index, offset, record, reporter).await?;
+                    *index += 1;
                 }
-                *index += 1;
             }
         }
         self.send_round(reporter).await?;
 
         for (partition, records) in &self.checked.records {
-            if let Some(missing) = records.get(positions.remove(partition).unwrap_or(0)) {
+            let position = positions.remove(partition).unwrap_or(0);
+            if let Some(missing) = records.get(next_unwritten(records, position)) {
                 return Err(self.changed_failure(*partition, missing.offset));
             }
         }
@@ -264,8 +266,7 @@ impl<'a> RecordResender<'a> {
     /// A source partition's records from the first that is not written.
     fn remaining_records(&self, partition: PartitionIndex) -> &[CheckedRecord] {
         let records = &self.checked.records[&partition];
-        let written = records.iter().take_while(|record| record.is_written);
-        &records[written.count()..]
+        &records[next_unwritten(records, 0)..]
     }
 
     /// The options that continue the resend, for the offsets from [`RecordResender::stop`].
@@ -297,6 +298,14 @@ impl<'a> RecordResender<'a> {
 
         advice + ")" + &self.counts().repeats_clause()
     }
+}
+
+/// The first index from `from` on whose record is not written. The written ones need not be in the source any more.
+fn next_unwritten(records: &[CheckedRecord], from: usize) -> usize {
+    let written = records[from..]
+        .iter()
+        .take_while(|record| record.is_written);
+    from + written.count()
 }
 
 fn spans_text(spans: &ResendSpans) -> String {
