@@ -56,11 +56,12 @@ pub async fn run(
     file.delete()?;
 
     // This comes last, because stopping earlier would only let the source delete more.
-    check_nothing_was_deleted(&journal.topics)?;
+    check_nothing_was_deleted(&journal.topics, &report)?;
     Ok(report)
 }
 
-fn check_nothing_was_deleted(topics: &[JournalTopic]) -> Result<(), Failure> {
+/// The failure includes the report, because the journal is gone and no later run can give it.
+fn check_nothing_was_deleted(topics: &[JournalTopic], report: &CopyReport) -> Result<(), Failure> {
     let incomplete = topics.iter().filter(|topic| topic.lost_records);
     let names = Vec::from_iter(incomplete.map(JournalTopic::source_name));
     if names.is_empty() {
@@ -68,11 +69,10 @@ fn check_nothing_was_deleted(topics: &[JournalTopic]) -> Result<(), Failure> {
     }
 
     let names = join_at_most(&names, MAX_NAMED_TOPICS);
+    let copied = report.sentence();
     Err(Failure::new(
         FailureKind::RecordsDeleted,
-        format!(
-            "the source deleted records of {names} before they were copied; all others were copied"
-        ),
+        format!("the source deleted records of {names} before they were copied. {copied}"),
         "If the target needs every record, raise the source's retention before the next copy",
     ))
 }

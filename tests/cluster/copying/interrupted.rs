@@ -3,6 +3,8 @@
 use std::num::NonZeroU32;
 use std::process::Stdio;
 
+use klar_model::amounts::pluralize;
+
 use super::*;
 
 /// One record a second, so that a test can interrupt it.
@@ -162,7 +164,15 @@ fn records_that_the_source_deleted_meanwhile_fail_the_copy() {
         &forecast(&request).topics[0].warnings.join(" "),
         "The source has deleted",
     );
-    assert_fails(&request, "RECORDS_DELETED");
+    let ended = wait_for_end(&begin(&request));
+    let CopyState::Failed(failure) = &*ended else {
+        panic!("{ended:?}");
+    };
+    assert_eq!(failure.name, "RECORDS_DELETED");
+
+    let copied = pluralize(values(&pair.target, "orders").len() as u64, "record");
+    let report = format!("Copied {copied}. Count and digest match in 1 of 1 partition.");
+    assert_contains(&failure.sentence(), &report);
     assert!(unfinished_copies(pair.dir.path()).is_empty());
 }
 
