@@ -14,6 +14,8 @@ use super::{FileRecord, json};
 const MAX_DEPTH: usize = 64;
 /// The smallest pseudonym of a whole number. Fifteen digits survive parsers that use floating point.
 const FIRST_NUMBER: u64 = 100_000_000_000_000;
+/// The longest pseudonym, with its quotes.
+const PSEUDONYM_BYTES: usize = 18;
 
 /// Rules, prepared once for many records.
 pub struct FieldRules {
@@ -138,8 +140,7 @@ impl PreparedFieldRule {
             let text = str::from_utf8(bytes).ok();
             let text = text.filter(|text| json::check(text, 1).is_ok());
             let text = text.ok_or("needs JSON, and this is not JSON")?;
-            let changed = self.on_document(text.trim(), path, renamed)?;
-            *bytes = changed.unwrap_or_default().into_bytes();
+            *bytes = self.on_document(text.trim(), path, renamed)?.into_bytes();
         }
         Ok(())
     }
@@ -149,7 +150,7 @@ impl PreparedFieldRule {
         text: &str,
         path: &str,
         renamed: &[String],
-    ) -> Result<Option<String>, &'static str> {
+    ) -> Result<String, &'static str> {
         let is_wrapped = below(path, "payload").is_none() || path.starts_with('*');
         let in_envelope = (is_wrapped && connect_schema(text.as_bytes()).is_some())
             .then(|| format!("payload.{path}"));
@@ -164,7 +165,8 @@ impl PreparedFieldRule {
                 .iter()
                 .map(|other| (other.as_str(), !path.starts_with('*'))),
         );
-        let changed = self.on_json(text, &paths, 0)?;
+        let mut changed = String::with_capacity(text.len() + PSEUDONYM_BYTES);
+        self.on_json(text, &paths, 0, &mut changed)?;
 
         if !taken.is_empty() && self.outcome == RuleOutcome::Missing {
             self.outcome = RuleOutcome::Empty;
@@ -178,51 +180,94 @@ impl PreparedFieldRule {
         }
     }
 
-    /// The JSON with the fields at `paths` changed, each once; `None` if it is dropped itself.
+    /// Appends the JSON to `out` with the fields at `paths` changed, each once. Returns `false` if it is dropped itself.
     fn on_json(
         &mut self,
         text: &str,
         paths: &PathRemainders<'_>,
         depth: usize,
-    ) -> Result<Option<String>, &'static str> {
+        out: &mut String,
+    ) -> Result<bool, &'static str> {
         if paths.is_empty() {
-            return Ok(Some(text.to_owned()));
+            out.push_str(text);
+            return Ok(true);
         }
         if paths.iter().any(|(path, _)| path.is_empty()) {
-            return Ok(self.on_field(text));
+            let changed = self.on_field(text);
+            out.push_str(changed.as_deref().unwrap_or_default());
+            return Ok(changed.is_some());
         }
         if depth > MAX_DEPTH {
             return Err("found JSON that is nested too deeply");
         }
-        let mut kept = Vec::new();
+
         match text.as_bytes().first() {
-            Some(b'{') => {
-                let mut leads_on = false;
-                for (name, value) in json::members(text) {
-                    let rests = in_member(paths, &name);
-                    leads_on |= !rests.is_empty();
-                    let value = self.on_json(value, &rests, depth + 1)?;
-                    kept.extend(value.map(|value| format!("{}:{value}", json::quoted(&name))));
-                }
-                self.note_missing(!leads_on && !kept.is_empty());
-                Ok(Some(format!("{{{}}}", kept.join(","))))
-            }
-            Some(b'[') => {
-                let paths = in_elements(paths);
-                for element in json::parts(text) {
-                    kept.extend(self.on_json(element, &paths, depth + 1)?);
-                }
-                Ok(Some(format!("[{}]", kept.join(","))))
-            }
+            Some(b'{') => self.on_object(text, paths, depth, out)?,
+            Some(b'[') => self.on_array(text, paths, depth, out)?,
             // It may be JSON in a string, or the field's content in an older schema.
-            Some(b'"') if paths.iter().any(|path| path.1) || json::unquote(text).contains('{') => {
-                Err("found a string where its path expects an object")
+            Some(b'"') if paths.iter().any(|path| path.1) || json::unquoted(text).contains('{') => {
+                return Err("found a string where its path expects an object");
             }
             _ => {
                 self.note_missing(text != "null");
-                Ok(Some(text.to_owned()))
+                out.push_str(text);
             }
         }
+        Ok(true)
+    }
+
+    fn on_object(
+        &mut self,
+        text: &str,
+        paths: &PathRemainders<'_>,
+        depth: usize,
+        out: &mut String,
+    ) -> Result<(), &'static str> {
+        out.push('{');
+        let start = out.len();
+        let mut leads_on = false;
+        for (name, value) in json::borrowed_members(text) {
+            let rests = in_member(paths, &name);
+            leads_on |= !rests.is_empty();
+
+            let before = out.len();
+            if before > start {
+                out.push(',');
+            }
+            json::push_quoted(out, &name);
+            out.push(':');
+            if !self.on_json(value, &rests, depth + 1, out)? {
+                out.truncate(before);
+            }
+        }
+
+        self.note_missing(!leads_on && out.len() > start);
+        out.push('}');
+        Ok(())
+    }
+
+    fn on_array(
+        &mut self,
+        text: &str,
+        paths: &PathRemainders<'_>,
+        depth: usize,
+        out: &mut String,
+    ) -> Result<(), &'static str> {
+        let paths = in_elements(paths);
+        out.push('[');
+        let start = out.len();
+        for element in json::array_elements(text) {
+            let before = out.len();
+            if before > start {
+                out.push(',');
+            }
+            if !self.on_json(element, &paths, depth + 1, out)? {
+                out.truncate(before);
+            }
+        }
+
+        out.push(']');
+        Ok(())
     }
 
     /// Numbers stay numbers where they can, so that readers with a schema still work.
@@ -311,6 +356,13 @@ mod tests {
         for (field, value, expected) in [
             ("value.a", r#" {"z": 1.10, "a": 2} "#, r#"{"z":1.10}"#),
             ("value.a", r#"{"a":1,"A":2,"\u0061":3}"#, "{}"),
+            (
+                "value.a",
+                r#"{"x":1,"a":2,"y":[ 3 ]}"#,
+                r#"{"x":1,"y":[ 3 ]}"#,
+            ),
+            ("value.a.*", r#"{"a":[1, "b" ,{}]}"#, r#"{"a":[]}"#),
+            ("value.a", "[ {\"a\":1}\n, 2 ,[]]", "[{},2,[]]"),
             ("value.a", r#"{"a.b":1,"ab":2}"#, r#"{"ab":2}"#),
             ("value.a.b", r#"{"a.b":1,"a":null}"#, r#"{"a":null}"#),
             ("value.a.b", r#"{"a":[[{"b":1}]]}"#, r#"{"a":[[{}]]}"#),

@@ -328,6 +328,24 @@ pub fn borrowed_members(object: &str) -> Vec<JsonMember<'_>> {
     })
 }
 
+/// The texts of an array's elements, as [`parts`] finds them. This is quicker for most arrays.
+pub fn array_elements(array: &str) -> Vec<&str> {
+    split_plain_array(array).unwrap_or_else(|| parts(array))
+}
+
+fn split_plain_array(text: &str) -> Option<Vec<&str>> {
+    let mut rest = text.strip_prefix('[')?;
+    let mut elements = Vec::new();
+    loop {
+        let (element, after) = split_value(rest)?;
+        elements.push(element);
+        if after == "]" {
+            return Some(elements);
+        }
+        rest = after.strip_prefix(',')?;
+    }
+}
+
 /// The value of an object's member; `None` also if the text is no object.
 pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     let members = object.starts_with('{').then(|| borrowed_members(object))?;
