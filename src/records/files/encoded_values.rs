@@ -5,24 +5,26 @@
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode;
-use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, SHA512};
+use ring::digest::{self, Algorithm, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, SHA512};
 
 /// Eight bytes in Base64. Less than that occurs by chance.
 const MIN_ENCODED_BYTES: usize = 11;
+const MD5_BYTES: usize = 16;
 
 /// The bytes that the text, or a word in it, may stand for.
 pub fn decodings(text: &[u8]) -> Vec<Vec<u8>> {
-    let words = |signs: &'static [u8]| {
-        let words = text.split(move |byte| !byte.is_ascii_alphanumeric() && !signs.contains(byte));
-        words.filter(|word| word.len() >= MIN_ENCODED_BYTES)
-    };
-
+    // Most texts have no long word in any of the alphabets, which one pass shows.
     let mut found = Vec::new();
-    found.extend(
-        words(b"").filter_map(|word| hex::decode(word.strip_prefix(b"0x").unwrap_or(word)).ok()),
-    );
-    found.extend(words(b"+/").filter_map(|word| BASE64_STANDARD_NO_PAD.decode(word).ok()));
-    found.extend(words(b"-_").filter_map(|word| BASE64_URL_SAFE_NO_PAD.decode(word).ok()));
+    for run in long_words(text, b"+/-_") {
+        let hex_words = long_words(run, b"").map(|word| word.strip_prefix(b"0x").unwrap_or(word));
+        found.extend(hex_words.filter_map(|word| hex::decode(word).ok()));
+        found.extend(
+            long_words(run, b"+/").filter_map(|word| BASE64_STANDARD_NO_PAD.decode(word).ok()),
+        );
+        found.extend(
+            long_words(run, b"-_").filter_map(|word| BASE64_URL_SAFE_NO_PAD.decode(word).ok()),
+        );
+    }
 
     if text.contains(&b'%') {
         found.push(percent_decode(text).collect());
@@ -37,14 +39,32 @@ pub fn decodings(text: &[u8]) -> Vec<Vec<u8>> {
     found
 }
 
+/// The words of letters, digits and these signs that are long enough to be an encoding.
+fn long_words<'a, const N: usize>(
+    text: &'a [u8],
+    signs: &'a [u8; N],
+) -> impl Iterator<Item = &'a [u8]> {
+    let words = text.split(move |byte| !byte.is_ascii_alphanumeric() && !signs.contains(byte));
+    words.filter(|word| word.len() >= MIN_ENCODED_BYTES)
+}
+
+pub fn is_hash_length(bytes: usize) -> bool {
+    bytes == MD5_BYTES || sha_of_length(bytes).is_some()
+}
+
 /// The hash of this many bytes, by MD5, SHA-1 or SHA-2. Returns `None` if none of them has that length.
 pub fn hash_of_length(value: &[u8], bytes: usize) -> Option<Vec<u8>> {
-    const MD5_BYTES: usize = 16;
-
     if bytes == MD5_BYTES {
         return Some(md5::compute(value).0.to_vec());
     }
+    Some(
+        digest::digest(sha_of_length(bytes)?, value)
+            .as_ref()
+            .to_vec(),
+    )
+}
+
+fn sha_of_length(bytes: usize) -> Option<&'static Algorithm> {
     let mut algorithms = [&SHA1_FOR_LEGACY_USE_ONLY, &SHA256, &SHA384, &SHA512].into_iter();
-    let algorithm = algorithms.find(|algorithm| algorithm.output_len() == bytes)?;
-    Some(digest::digest(algorithm, value).as_ref().to_vec())
+    algorithms.find(|algorithm| algorithm.output_len() == bytes)
 }

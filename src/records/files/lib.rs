@@ -43,6 +43,7 @@ mod options;
 mod piped_avro_json;
 mod preparer;
 mod reader;
+mod record_texts;
 mod sample;
 mod scan;
 mod schema_file;

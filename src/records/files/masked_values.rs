@@ -4,28 +4,25 @@
 //! wherever it occurs. A short one recurs by chance, so it counts only under the same field name, or where two places
 //! agree in most records of the topic.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::rc::Rc;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
-use klar_decode::schema_id_header;
-use klar_model::{Failure, RecordField, RecordPart};
+use klar_model::{Failure, RecordField};
 
-use super::encoded_values::{decodings, hash_of_length};
-use super::{FileRecord, connect_schema, json};
+use super::FileRecord;
+use super::encoded_values::{decodings, hash_of_length, is_hash_length};
+use super::record_texts::{LONG_VALUE_BYTES, PlacedText, PlacedTexts, RecordTexts};
 
-/// A value of this length is unlikely to recur by chance, even in millions of records.
-const LONG_VALUE_BYTES: usize = 8;
-/// JSON that is nested deeper is searched as text.
-const MAX_DEPTH: usize = 64;
-/// A field with a longer path goes by that of its parent.
-const MAX_PATH_BYTES: usize = 256;
+/// The most masked values times searched bytes for which a record is searched without an automaton. Building one takes
+/// longer than searching a usual record, but it keeps the time for a large one linear.
+const MAX_DIRECT_COMPARISONS: usize = 32 * 1024;
 /// The most places, and pairs of places, that are counted in one topic. A map's keys can make any number of them.
 const MAX_COUNTED_PLACES: usize = 100_000;
 
 /// A path as a rule spells it, such as `value.before.email`.
-type Place = Rc<str>;
+type Place = String;
 
 /// Searches the records of one topic.
 pub struct MaskedValueSearch {
@@ -35,6 +32,8 @@ pub struct MaskedValueSearch {
     records: BTreeMap<Place, u64>,
     /// By the masked place, and the place where its value remains.
     repeats: BTreeMap<(Place, Place), RepeatCount>,
+    /// The last record before and after the rules. The next one reuses their memory.
+    texts: [RecordTexts; 2],
 }
 
 /// A place that still has the value of a masked one.
@@ -54,21 +53,10 @@ struct RepeatCount {
     is_certain: bool,
 }
 
-/// A piece of a record.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct PlacedText {
-    place: Place,
-    /// In lower case.
-    text: Vec<u8>,
-    /// Encodings and hashes depend on the case.
-    as_written: Vec<u8>,
-}
-
-#[derive(Default)]
-struct RecordTexts {
-    values: BTreeSet<PlacedText>,
-    /// The names of members and headers, since the keys of a map are data too.
-    embedded: BTreeSet<PlacedText>,
+/// Finds the masked values of one record in its other pieces.
+struct MaskedValueFinder<'a> {
+    masked: &'a [PlacedText<'a>],
+    automaton: Option<AhoCorasick>,
 }
 
 /// The places with a repeat in one record, each pair with a value and whether the repeat is certain.
@@ -81,6 +69,7 @@ impl MaskedValueSearch {
             kept: kept.iter().map(path).collect(),
             records: BTreeMap::new(),
             repeats: BTreeMap::new(),
+            texts: Default::default(),
         }
     }
 
@@ -93,12 +82,15 @@ impl MaskedValueSearch {
         [before, after, stored]: [&FileRecord; 3],
         location: impl Fn() -> String,
     ) -> Result<(), Failure> {
-        let original = RecordTexts::of(before);
-        let changed = RecordTexts::of(after);
-        for place in BTreeSet::from_iter(original.values.iter().map(|value| &value.place)) {
-            if self.records.len() < MAX_COUNTED_PLACES || self.records.contains_key(place) {
-                *self.records.entry(Rc::clone(place)).or_default() += 1;
-            }
+        let [original, changed] = &mut self.texts;
+        original.read(before);
+        changed.read(after);
+
+        let values = original.values.sorted();
+        count_places(&mut self.records, &values);
+        let (unchanged, masked) = split_masked(&values, &changed.values.sorted());
+        if masked.is_empty() {
+            return Ok(());
         }
 
         // The stored bytes may hold more than decoding shows.
@@ -106,15 +98,18 @@ impl MaskedValueSearch {
             ("key", &stored.key, &after.key),
             ("value", &stored.value, &after.value),
         ];
-        let encoded = payloads.into_iter().filter(|(_, raw, shown)| raw != shown);
-        let encoded = encoded.map(|(place, raw, _)| {
-            PlacedText::new(&place.into(), raw.as_deref().unwrap_or_default())
-        });
+        let mut encoded = PlacedTexts::default();
+        for (place, raw, shown) in payloads {
+            if raw != shown {
+                encoded.push(place, raw.as_deref().unwrap_or_default());
+            }
+        }
 
-        for (places, (value, is_certain)) in find_repeats(&original, &changed, encoded)? {
+        let repeats = find_repeats(&masked, &unchanged, &changed.names, &encoded)?;
+        for (places, (value, is_certain)) in repeats {
             let is_known = self.repeats.contains_key(&places);
             let has_room = self.repeats.len() < MAX_COUNTED_PLACES;
-            if self.is_kept(&places.1) || !(is_known || has_room || is_certain) {
+            if is_kept(&self.kept, &places.1) || !(is_known || has_room || is_certain) {
                 continue;
             }
 
@@ -140,12 +135,6 @@ impl MaskedValueSearch {
         Ok(())
     }
 
-    fn is_kept(&self, place: &str) -> bool {
-        let place = place.to_ascii_lowercase();
-        let mut rests = self.kept.iter().filter_map(|kept| place.strip_prefix(kept));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
-    }
-
     /// Each place in which a masked value remains, once.
     pub fn finish(self) -> Vec<RemainingValue> {
         let mut found = BTreeMap::new();
@@ -157,8 +146,8 @@ impl MaskedValueSearch {
 
             if count.is_certain || is_usual && (count.has_several_values || is_derived) {
                 let remaining = RemainingValue {
-                    masked: masked.to_string(),
-                    remains_in: other.to_string(),
+                    masked,
+                    remains_in: other.clone(),
                     first_record: count.first_record,
                 };
                 found.entry(other).or_insert(remaining);
@@ -168,93 +157,176 @@ impl MaskedValueSearch {
     }
 }
 
+fn is_kept(kept: &[String], place: &str) -> bool {
+    let place = place.to_ascii_lowercase();
+    let mut rests = kept.iter().filter_map(|kept| place.strip_prefix(kept));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// The original values that are still in their places, and those that are not. All lists are sorted.
+fn split_masked<'a>(
+    original: &[PlacedText<'a>],
+    changed: &[PlacedText<'a>],
+) -> (Vec<PlacedText<'a>>, Vec<PlacedText<'a>>) {
+    let mut unchanged = Vec::with_capacity(original.len());
+    let mut masked = Vec::new();
+    let mut rest = changed.iter().peekable();
+    for value in original {
+        while rest.next_if(|other| *other < value).is_some() {}
+        if rest.next_if(|other| *other == value).is_some() {
+            unchanged.push(*value);
+        } else {
+            masked.push(*value);
+        }
+    }
+    (unchanged, masked)
+}
+
+/// Counts each place of one record's sorted values once.
+fn count_places(records: &mut BTreeMap<Place, u64>, values: &[PlacedText<'_>]) {
+    for run in values.chunk_by(|left, right| left.place == right.place) {
+        let place = run[0].place;
+        if let Some(count) = records.get_mut(place) {
+            *count += 1;
+        } else if records.len() < MAX_COUNTED_PLACES {
+            records.insert(place.to_owned(), 1);
+        }
+    }
+}
+
+/// `names` are those of the record after the rules, and `encoded` has its parts that are not stored as they are shown.
 fn find_repeats<'a>(
-    original: &'a RecordTexts,
-    changed: &RecordTexts,
-    encoded: impl Iterator<Item = PlacedText>,
+    masked: &[PlacedText<'a>],
+    unchanged: &[PlacedText<'_>],
+    names: &PlacedTexts,
+    encoded: &PlacedTexts,
 ) -> Result<RecordRepeats<'a>, Failure> {
-    let mut repeats = RecordRepeats::new();
-    let (unchanged, masked): (Vec<_>, Vec<_>) = original
-        .values
-        .iter()
-        .partition(|value| changed.values.contains(*value));
-    if masked.is_empty() {
-        return Ok(repeats);
+    // Decoding shows a field of bytes, or a Protobuf `Any`, in Base64.
+    let mut decoded = PlacedTexts::default();
+    for other in unchanged {
+        for bytes in decodings(other.as_written) {
+            decoded.push(other.place, &bytes);
+        }
     }
 
-    // This kind is the quickest to build, and each automaton searches only one record.
-    let automaton = AhoCorasick::builder()
-        .kind(Some(AhoCorasickKind::NoncontiguousNFA))
-        .prefilter(false)
-        .build(masked.iter().map(|value| &value.text))
-        .map_err(|error| Failure::new("RULE_NOT_APPLIED", error.to_string(), ""))?;
-    let mut note = |value: &'a PlacedText, other: &PlacedText, is_certain: bool| {
-        let places = (Rc::clone(&value.place), Rc::clone(&other.place));
-        let repeat = repeats.entry(places).or_insert((&value.text, false));
+    let value_bytes: usize = unchanged.iter().map(|other| other.text.len()).sum();
+    let other_bytes = names.text_bytes() + decoded.text_bytes() + encoded.text_bytes();
+    let finder = MaskedValueFinder::new(masked, value_bytes + other_bytes)?;
+
+    let mut repeats = RecordRepeats::new();
+    let mut note = |value: PlacedText<'a>, other: &str, is_certain: bool| {
+        let places = (value.place.to_owned(), other.to_owned());
+        let repeat = repeats.entry(places).or_insert((value.text, false));
         repeat.1 |= is_certain;
     };
 
     // What a rule has written is no leak, whatever it contains.
     let mut located = BTreeSet::new();
-    for &other in &unchanged {
-        for found in automaton.find_overlapping_iter(&other.text) {
-            let value = masked[found.pattern().as_usize()];
+    for other in unchanged {
+        finder.find(other.text, |index, found| {
+            let value = masked[index];
             if found.len() >= LONG_VALUE_BYTES {
-                located.insert((found.pattern(), part_of(&other.place)));
-                note(value, other, true);
-            } else if is_whole_word(&other.text, found.range()) {
-                let has_same_name = last_name(&value.place) == last_name(&other.place);
-                note(value, other, has_same_name && value.text == other.text);
+                located.insert((index, part_of(other.place)));
+                note(value, other.place, true);
+            } else if is_whole_word(other.text, found) {
+                let has_same_name = last_name(value.place) == last_name(other.place);
+                note(
+                    value,
+                    other.place,
+                    has_same_name && value.text == other.text,
+                );
             }
-        }
+        });
     }
 
-    let decoded = Vec::from_iter(unchanged.iter().flat_map(|other| other.decoded()));
-    for other in changed.embedded.iter().chain(&decoded) {
-        for found in automaton.find_overlapping_iter(&other.text) {
+    for other in names.iter().chain(decoded.iter()) {
+        finder.find(other.text, |index, found| {
             if found.len() >= LONG_VALUE_BYTES {
-                located.insert((found.pattern(), part_of(&other.place)));
-                note(masked[found.pattern().as_usize()], other, true);
+                located.insert((index, part_of(other.place)));
+                note(masked[index], other.place, true);
             }
-        }
+        });
     }
 
-    let others = unchanged.into_iter().chain(&decoded);
-    for (value, other) in find_hashes(&masked, others) {
-        note(value, other, true);
+    let others = unchanged.iter().copied().chain(decoded.iter());
+    for (value, place) in find_hashes(masked, others) {
+        note(value, place, true);
     }
 
     // A part's bytes repeat its fields, which name the place better.
-    for other in encoded {
-        for found in automaton.find_overlapping_iter(&other.text) {
-            let is_located = located.contains(&(found.pattern(), &*other.place));
-            if found.len() >= LONG_VALUE_BYTES && !is_located {
-                note(masked[found.pattern().as_usize()], &other, true);
+    for other in encoded.iter() {
+        finder.find(other.text, |index, found| {
+            if found.len() >= LONG_VALUE_BYTES && !located.contains(&(index, other.place)) {
+                note(masked[index], other.place, true);
             }
-        }
+        });
     }
     Ok(repeats)
 }
 
-/// The pairs of a masked value and a piece that is its hash. Addresses are often hashed in lower case.
+impl<'a> MaskedValueFinder<'a> {
+    fn new(masked: &'a [PlacedText<'a>], searched_bytes: usize) -> Result<Self, Failure> {
+        let mut automaton = None;
+        if masked.len().saturating_mul(searched_bytes) > MAX_DIRECT_COMPARISONS {
+            // This kind is the quickest to build, and each automaton searches only one record.
+            let built = AhoCorasick::builder()
+                .kind(Some(AhoCorasickKind::NoncontiguousNFA))
+                .prefilter(false)
+                .build(masked.iter().map(|value| value.text))
+                .map_err(|error| Failure::new("RULE_NOT_APPLIED", error.to_string(), ""))?;
+            automaton = Some(built);
+        }
+        Ok(MaskedValueFinder { masked, automaton })
+    }
+
+    /// Visits every occurrence with the index of its value: by their ends, and the longer one first.
+    fn find(&self, text: &[u8], mut visit: impl FnMut(usize, Range<usize>)) {
+        if let Some(automaton) = &self.automaton {
+            for found in automaton.find_overlapping_iter(text) {
+                visit(found.pattern().as_usize(), found.range());
+            }
+            return;
+        }
+
+        let mut occurrences = Vec::new();
+        for (index, value) in self.masked.iter().enumerate() {
+            for (start, window) in text.windows(value.text.len()).enumerate() {
+                if window[0] == value.text[0] && window == value.text {
+                    occurrences.push((index, start..start + window.len()));
+                }
+            }
+        }
+
+        occurrences.sort_by_key(|(_, found)| (found.end, Reverse(found.len())));
+        for (index, found) in occurrences {
+            visit(index, found);
+        }
+    }
+}
+
+/// The pairs of a masked value and a place that has its hash. Addresses are often hashed in lower case.
 fn find_hashes<'a, 'b>(
-    masked: &[&'a PlacedText],
-    others: impl Iterator<Item = &'b PlacedText>,
-) -> Vec<(&'a PlacedText, &'b PlacedText)> {
+    masked: &[PlacedText<'a>],
+    others: impl Iterator<Item = PlacedText<'b>>,
+) -> Vec<(PlacedText<'a>, &'b str)> {
     // The values are hashed only for the lengths that the record has, and once for each.
     let mut hashes_by_length = BTreeMap::new();
     let mut pairs = Vec::new();
-    for other in others {
+    for other in others.filter(|other| is_hash_length(other.as_written.len())) {
         let length = other.as_written.len();
         let hashes = hashes_by_length.entry(length).or_insert_with(|| {
             let spellings = masked
                 .iter()
-                .flat_map(|&value| [(&value.as_written, value), (&value.text, value)]);
+                .flat_map(|&value| [(value.as_written, value), (value.text, value)]);
             let hashes =
                 spellings.map_while(|(text, value)| Some((hash_of_length(text, length)?, value)));
             BTreeMap::from_iter(hashes)
         });
-        pairs.extend(hashes.get(&other.as_written).map(|&value| (value, other)));
+        pairs.extend(
+            hashes
+                .get(other.as_written)
+                .map(|&value| (value, other.place)),
+        );
     }
     pairs
 }
@@ -272,91 +344,6 @@ fn part_of(place: &str) -> &str {
 
 fn last_name(place: &str) -> &str {
     place.rsplit_once('.').map_or(place, |(_, name)| name)
-}
-
-fn place_below(parent: &Place, name: &str) -> Place {
-    if parent.len() + name.len() >= MAX_PATH_BYTES {
-        return Rc::clone(parent);
-    }
-    format!("{parent}.{name}").into()
-}
-
-impl PlacedText {
-    fn new(place: &Place, text: &[u8]) -> PlacedText {
-        PlacedText {
-            place: Rc::clone(place),
-            text: text.to_ascii_lowercase(),
-            as_written: text.to_vec(),
-        }
-    }
-
-    /// What it may stand for. Decoding shows a field of bytes, or a Protobuf `Any`, in Base64.
-    fn decoded(&self) -> impl Iterator<Item = PlacedText> {
-        let decodings = decodings(&self.as_written).into_iter();
-        decodings.map(|bytes| PlacedText::new(&self.place, &bytes))
-    }
-}
-
-impl RecordTexts {
-    fn of(record: &FileRecord) -> RecordTexts {
-        let mut texts = RecordTexts::default();
-        texts.add_payload("key".into(), record.key.as_deref());
-        texts.add_payload("value".into(), record.value.as_deref());
-
-        let id_headers = [RecordPart::Key, RecordPart::Value].map(schema_id_header);
-        for (name, value) in &record.headers {
-            let name = String::from_utf8_lossy(name);
-            if !id_headers.contains(&&*name) {
-                let place = place_below(&"header".into(), &name);
-                texts
-                    .embedded
-                    .insert(PlacedText::new(&place, name.as_bytes()));
-                // No rule leads into a header, so it is one value.
-                texts.add_value(&place, value.as_deref().unwrap_or_default());
-            }
-        }
-
-        texts
-    }
-
-    fn add_payload(&mut self, place: Place, bytes: Option<&[u8]>) {
-        let bytes = bytes.unwrap_or_default();
-        let text = str::from_utf8(bytes).map(str::trim).ok();
-        let Some(text) = text.filter(|text| json::check(text, 1).is_ok()) else {
-            return self.add_value(&place, bytes);
-        };
-
-        // The schema in Kafka Connect's envelope is no data, and a rule's path may leave `payload` out.
-        let payload = connect_schema(bytes).and_then(|_| json::member(text, "payload"));
-        self.add_json(&place, payload.unwrap_or(text), 0);
-    }
-
-    fn add_json(&mut self, place: &Place, text: &str, depth: usize) {
-        match text.as_bytes().first() {
-            Some(b'{') if depth < MAX_DEPTH => {
-                for (name, value) in json::members(text) {
-                    self.embedded
-                        .insert(PlacedText::new(place, name.as_bytes()));
-                    self.add_json(&place_below(place, &name), value, depth + 1);
-                }
-            }
-            Some(b'[') if depth < MAX_DEPTH => {
-                for element in json::parts(text) {
-                    self.add_json(place, element, depth + 1);
-                }
-            }
-            Some(b'"') => self.add_value(place, json::unquote(text).as_bytes()),
-            // Null and the booleans identify nobody.
-            Some(b'n' | b't' | b'f') => {}
-            _ => self.add_value(place, text.as_bytes()),
-        }
-    }
-
-    fn add_value(&mut self, place: &Place, text: &[u8]) {
-        if !text.is_empty() {
-            self.values.insert(PlacedText::new(place, text));
-        }
-    }
 }
 
 #[cfg(test)]
@@ -426,6 +413,34 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn the_direct_search_finds_what_the_automaton_finds_in_the_same_order() {
+        let mut values = PlacedTexts::default();
+        for text in ["a", "aba", "ba", "aba", "c", "ababababab"] {
+            values.push("value.a", text.as_bytes());
+        }
+        let masked = Vec::from_iter(values.iter());
+
+        let [direct, automaton] = [0, usize::MAX].map(|searched_bytes| {
+            let finder = MaskedValueFinder::new(&masked, searched_bytes).unwrap();
+            assert_eq!(finder.automaton.is_some(), searched_bytes > 0);
+            let mut occurrences = Vec::new();
+            finder.find(b"xababa", |index, found| occurrences.push((index, found)));
+            occurrences
+        });
+        assert_eq!(direct.len(), 9);
+        assert_eq!(direct, automaton);
+    }
+
+    #[test]
+    fn a_value_is_found_in_a_large_record_and_not_in_the_next() {
+        let padding = " ".repeat(MAX_DIRECT_COMPARISONS);
+        let large = format!(r#"{{"a":"ada@example.com","b":"{padding}ada@example.com"}}"#);
+        let next = r#"{"a":"bob@example.com","c":"ada@example.com"}"#;
+        let records = [("k", large.as_str()), ("k", next)];
+        assert_eq!(remaining("value.a", &[], &records), ["value.b"]);
     }
 
     #[test]

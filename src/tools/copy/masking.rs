@@ -1,6 +1,8 @@
 //! Applies the field rules to a record. A key or value with a registered schema is decoded for them, and encoded again
 //! with the same schema. Like the rules, this fails closed: a record that cannot be masked is not returned.
 
+use std::borrow::Cow;
+
 use klar_base::ids::Offset;
 use klar_cluster::clients::{TopicDecoder, record_input};
 use klar_decode::{schema_id_header, schema_marker};
@@ -185,15 +187,15 @@ impl RecordMasker {
 }
 
 /// The record with its key and value as JSON, as far as they are binary and can be decoded.
-pub async fn readable(
+pub async fn readable<'a>(
     decoder: &mut TopicDecoder,
     offset: Offset,
-    record: &FileRecord,
-) -> Result<FileRecord, Failure> {
+    record: &'a FileRecord,
+) -> Result<Cow<'a, FileRecord>, Failure> {
     let input = record_input(offset, record);
-    let mut readable = record.clone();
+    let mut readable = Cow::Borrowed(record);
     for part in [RecordPart::Key, RecordPart::Value] {
-        let Some(bytes) = payload(&mut readable, part) else {
+        let Some(bytes) = input.part(part) else {
             continue;
         };
         let is_text = str::from_utf8(bytes).is_ok() && !bytes.contains(&0);
@@ -204,7 +206,7 @@ pub async fn readable(
         let mut json = Vec::new();
         let written = decoder.call(|decoder| decoder.write_json_for_rules(&input, part, &mut json));
         if written.await?.is_ok() {
-            *bytes = json;
+            *payload(readable.to_mut(), part) = Some(json);
         }
     }
     Ok(readable)

@@ -210,7 +210,7 @@ impl TopicTrial {
         let partition = record.partition.unwrap_or_default();
         let location = || format!("{name}-{partition} at offset {offset}");
         self.masked_values
-            .add([&before, &after, record], location)?;
+            .add([&*before, &*after, record], location)?;
 
         let shown = masked.decoded.as_ref().unwrap_or(record);
         let example = &mut topic.forecast.example;
