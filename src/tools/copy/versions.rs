@@ -136,11 +136,8 @@ impl TopicVersions {
             ),
             (None, None) => (String::new(), "the JSON without a schema"),
         };
-        let name = format!(
-            "{}/{id}/{}",
-            part.name(),
-            message.as_deref().unwrap_or_default()
-        );
+        let message_name = message.as_deref().unwrap_or_default();
+        let name = [part.name(), id.as_str(), message_name].join("/");
         if self.seen.contains_key(&name) {
             return Ok(name);
         }
