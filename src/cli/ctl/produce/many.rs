@@ -26,7 +26,9 @@ use crate::cli::error::{CtlError, cancelled_failure};
 use crate::cli::interrupt;
 use crate::cli::print::print_success;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between looks at the producer doubles from the first to the last, so that a short run ends promptly.
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(2);
+const LAST_POLL_INTERVAL: Duration = Duration::from_millis(32);
 
 pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError> {
     if !arguments.example && arguments.value.is_none() && !arguments.tombstone {
@@ -257,6 +259,7 @@ fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnap
         .ok_or_else(|| unknown("klar did not name the producer that it started"))?;
 
     let (mut stopped_at, mut has_given_up) = (None::<Instant>, false);
+    let mut interval = FIRST_POLL_INTERVAL;
     loop {
         let listed = fetch_snapshot(dir, SnapshotScope::Base)?
             .producer(id)
@@ -283,6 +286,7 @@ fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnap
         if std::io::stderr().is_terminal() {
             show_progress(producer.acked, count, producer.acked);
         }
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep(interval);
+        interval = LAST_POLL_INTERVAL.min(interval * 2);
     }
 }

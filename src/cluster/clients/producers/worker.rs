@@ -25,6 +25,8 @@ use crate::command_result::CommandResult;
 
 /// The minimum interval between steps that generate records.
 const STEP_MS: i64 = 5;
+/// The same for a burst whose producer has room. It only lets the other clients run.
+const BURST_STEP_MS: i64 = 1;
 const MAX_RECORDS_PER_STEP: u64 = 4_000;
 /// The lowest rate, records per second.
 const MIN_RATE: f64 = 0.1;
@@ -414,6 +416,9 @@ impl ProducerWorker {
                 }
             }
         }
+        if made == MAX_RECORDS_PER_STEP && self.plan.is_burst() {
+            self.next_step = now.plus_ms(BURST_STEP_MS);
+        }
         self.limit_backlog(now);
         made > 0
     }
@@ -461,12 +466,20 @@ impl ProducerWorker {
 
     /// How many records are due by `now`. The first is due immediately.
     fn due_count(&self, now: Time) -> u64 {
+        if self.plan.is_burst() {
+            return self.sent + MAX_RECORDS_PER_STEP;
+        }
+
         let seconds = now.since_us(self.began) as f64 / 1e6;
         self.base + (seconds * self.plan.rate) as u64 + 1
     }
 
     /// When the record with this number is due.
     fn due_time(&self, number: u64) -> Time {
+        if self.plan.is_burst() {
+            return self.began;
+        }
+
         let seconds = number.saturating_sub(self.base) as f64 / self.plan.rate;
         // Rounded up: a wakeup just before the moment would find nothing due.
         Time(self.began.0 + (seconds * 1e6).ceil() as i64)
@@ -631,6 +644,18 @@ mod tests {
         assert_eq!(stalled.sent, MAX_RECORDS_PER_STEP);
         stalled.step(Time::from_ms(60_005));
         assert!(stalled.sent < MAX_RECORDS_PER_STEP + 100);
+    }
+
+    #[test]
+    fn a_burst_is_not_held_to_the_highest_rate() {
+        let mut burst = plan(MAX_PRODUCER_RATE, Some(10_000)).unwrap();
+        let mut endless = plan(MAX_PRODUCER_RATE, None).unwrap();
+        for ms in 0..3 {
+            burst.step(Time::from_ms(ms));
+            endless.step(Time::from_ms(ms));
+        }
+        assert_eq!((burst.sent, burst.stopping), (10_000, true));
+        assert_eq!(endless.sent, 1);
     }
 
     #[test]

@@ -448,9 +448,14 @@ impl ProducerPlan {
     pub fn default_name(topic: &str) -> String {
         format!("{topic}-gen")
     }
+
+    /// Whether it asks for a number of records as fast as they can be sent. Such a plan is not paced.
+    pub fn is_burst(&self) -> bool {
+        self.count.is_some() && self.rate >= MAX_PRODUCER_RATE
+    }
 }
 
-/// The highest rate for one of klar's own producers, in records per second.
+/// The highest rate at which one of klar's own producers is paced, in records per second.
 pub const MAX_PRODUCER_RATE: f64 = 200_000.0;
 
 /// The result of a command, with the command's id.
