@@ -25,6 +25,8 @@ pub enum WritePath {
     Transaction,
     /// Records from templates, at a rate.
     Generated,
+    /// A number of records from templates, without a rate or a transaction.
+    Burst,
     /// The records of a file, or piped lines.
     Import,
     Resend,
@@ -36,7 +38,10 @@ impl WritePath {
     /// Given records create a missing topic, as they do with Kafka's console producer.
     fn creates_topics(self) -> bool {
         match self {
-            WritePath::SingleRecord | WritePath::Transaction | WritePath::Import => true,
+            WritePath::SingleRecord
+            | WritePath::Transaction
+            | WritePath::Burst
+            | WritePath::Import => true,
             WritePath::Generated | WritePath::Resend | WritePath::Copy | WritePath::StartFile => {
                 false
             }

@@ -384,6 +384,7 @@ fn a_refused_record_creates_no_topic_or_says_that_it_did() {
     one.klar.ctl_ok(&rule);
     for options in [
         "single --value=v",
+        "counted --value=v --count=2",
         "each --no-idempotence",
         "batch",
         "file --file=- --format=lines",

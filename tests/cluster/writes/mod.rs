@@ -52,12 +52,14 @@ table! {
     Transaction {
         one_record_in_a_transaction: One, Program("ctl produce TOPIC --value VALUE --transactional-id TOPIC");
     }
-    Generated {
+    Burst {
         count: Many, Program("ctl produce TOPIC --count COUNT --key {n} --value TEMPLATE");
         count_without_idempotence: Many, Program("ctl produce TOPIC --count COUNT --key {n} --value TEMPLATE --no-idempotence");
         example: Many, Program("ctl produce TOPIC --example --count COUNT --value {\"id\":7} --header number={n}");
         #[cfg(feature = "window")]
         window_send_many: Many, Window { in_transactions: false };
+    }
+    Generated {
         #[cfg(feature = "window")]
         window_send_many_in_transactions: Many, Window { in_transactions: true };
     }
@@ -196,7 +198,8 @@ impl WriteCell {
         }
 
         // Generated records are different each time, so there is nothing to resume.
-        if !report.is_success && self.way.path != WritePath::Generated {
+        let is_generated = matches!(self.way.path, WritePath::Generated | WritePath::Burst);
+        if !report.is_success && !is_generated {
             self.check_resuming(&report, &log);
         }
     }

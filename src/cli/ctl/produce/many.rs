@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use klar_base::ids::PartitionIndex;
 use klar_cluster::clients::with_write_report;
 use klar_cluster::control::SnapshotScope;
+use klar_files::import::TopicLimits;
 use klar_files::{
     DEFAULT_DISTINCT_KEYS, FileRecord, RecordPreparer, RecordRefusal, SubjectEncoder, TimeWarnings,
     base64_key_template, example_records, is_template, key_template, value_template,
@@ -19,6 +20,7 @@ use klar_model::{
 use klar_runtime::ClusterClock;
 
 use super::following::print_formats;
+use super::new_topic::report_creation;
 use super::{ProduceArguments, print_note};
 use crate::cli::control_client::{execute, fetch_snapshot};
 use crate::cli::ctl::transfer::{ACKNOWLEDGEMENT_WAIT, clear_progress, show_progress};
@@ -68,7 +70,7 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
         rate: MAX_PRODUCER_RATE,
         count: Some(count),
     };
-    // The producer checks them too, but a mistake should not leave a new topic behind.
+    // The producer checks them too, but does not report its notes.
     let mut notes = TimeWarnings::default();
     if !preparer.needs_unread_partitions(has_keys) {
         preparer
@@ -81,9 +83,12 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
         print_note("no field of the value can vary, so all values are the same");
     }
 
-    create_missing_topic(dir, arguments)?;
+    let snapshot = fetch_snapshot(dir, SnapshotScope::Topic(arguments.topic.clone()))?;
+    let limits = TopicLimits::from_snapshot(&snapshot, &arguments.topic);
+    let missing = Some(limits).filter(TopicLimits::is_created_by_write);
     let producer = run_producer(dir, arguments.command(plan), count)?;
     report(arguments, producer, count)
+        .map_err(|error| report_creation(dir, missing.as_ref(), error))
 }
 
 fn report(
@@ -110,30 +115,6 @@ fn report(
         writes: Some(Box::new(counts)),
         ..CommandSuccess::default()
     })
-}
-
-/// A single record creates its topic, but klar's running producers do not.
-fn create_missing_topic(dir: &Path, arguments: &ProduceArguments) -> Result<(), CtlError> {
-    if fetch_snapshot(dir, SnapshotScope::Topic(arguments.topic.clone()))?
-        .topic(&arguments.topic)
-        .is_some()
-        || arguments.as_user.is_some()
-    {
-        return Ok(());
-    }
-
-    // As in Kafka, -1 stands for the broker's default.
-    execute(
-        dir,
-        Command::CreateTopic {
-            name: arguments.topic.clone(),
-            partitions: -1,
-            replication_factor: -1,
-            configs: Vec::new(),
-        },
-    )?;
-    eprintln!("Created the topic {}.", arguments.topic);
-    Ok(())
 }
 
 /// Made-up values get the latest version of the topic's subject, unless another subject or a format is given.

@@ -87,7 +87,12 @@ impl ProducerWorker {
         plan: ProducerPlan,
         links: ClientConfig,
     ) -> Result<ProducerWorker, Failure> {
-        ProducerWorker::with_writer(now, number, plan, links, WritePath::Generated, None)
+        let path = if plan.is_burst() {
+            WritePath::Burst
+        } else {
+            WritePath::Generated
+        };
+        ProducerWorker::with_writer(now, number, plan, links, path, None)
     }
 
     fn with_writer(
