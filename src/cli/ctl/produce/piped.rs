@@ -114,6 +114,8 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
     if !sender.has_begun && arguments.key.is_some() {
         return Err(no_value_error());
     }
+    AlreadySent::discard(arguments.already_sent.as_deref().unwrap_or_default());
+
     let topic = &arguments.topic;
     let sentence = match counts.unacknowledged {
         0 => format!(
@@ -458,8 +460,10 @@ impl PipedLineSender<'_> {
         CtlError::Failed(failure.with_writes(counts))
     }
 
-    /// How to send the lines that are not delivered.
+    /// How to send the lines that are not delivered. It takes the place of the list that this run was given.
     fn advice(&self) -> String {
+        AlreadySent::discard(self.arguments.already_sent.as_deref().unwrap_or_default());
+
         let mut sent = self.already_sent.clone();
         sent.extend([(None, 0..self.lines)]);
 
