@@ -79,7 +79,7 @@ pub use input::FileInput;
 pub use json::compact as compact_json;
 pub use keyed_lines::KeySeparator;
 use klar_base::ids::PartitionIndex;
-pub use lines::decode_value as decode_line;
+pub use lines::{PLACEHOLDER_LINE, decode_value as decode_line};
 pub use mapping::SINGLE_COLUMN_USES;
 pub use masked_values::{MaskedValueSearch, RemainingValue};
 pub use names::BASE64_SUFFIX;

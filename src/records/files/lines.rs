@@ -12,6 +12,10 @@ use super::{MAX_RECORD_BYTES, RecordFormatError, json};
 /// because the value is not a single line of text.
 const JSON_LINE_MARKER: char = '\u{10}';
 
+/// Among JSON lines, this stands for a record that was left out, so that later records keep their positions. It is a form
+/// feed, which everything else takes for an empty line.
+pub const PLACEHOLDER_LINE: &str = "\u{c}";
+
 /// The text of one line, and its number.
 pub type NumberedLine<'a> = (u64, Cow<'a, str>);
 
@@ -22,6 +26,8 @@ pub struct LineSplitter {
     partial: String,
     line: u64,
     is_skipped: bool,
+    /// How many lines so far were a [`PLACEHOLDER_LINE`]. The parser of JSON lines counts them.
+    pub placeholders: u64,
 }
 
 impl LineSplitter {
@@ -33,6 +39,7 @@ impl LineSplitter {
             partial: String::new(),
             line: 1,
             is_skipped: false,
+            placeholders: 0,
         }
     }
 

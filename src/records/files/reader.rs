@@ -9,7 +9,7 @@ use super::csv_rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::dumps;
 use super::encoding::StreamDecoder;
 use super::json::{self, JsonSplitter, RawJsonValue};
-use super::lines::{self, LineSplitter, NumberedLine};
+use super::lines::{self, LineSplitter, NumberedLine, PLACEHOLDER_LINE};
 use super::mapping::ColumnMapping;
 use super::sample::DetectedFormat;
 use super::scan::FileScan;
@@ -135,6 +135,14 @@ impl RecordReader {
         self.has_failed
     }
 
+    /// How many records have been left out so far with a [`PLACEHOLDER_LINE`].
+    pub(super) fn placeholders(&self) -> u64 {
+        match self.stream.as_ref().map(|stream| &stream.parser) {
+            Some(RecordParser::JsonLines(lines, _)) => lines.placeholders,
+            _ => 0,
+        }
+    }
+
     /// Notes about footer rows that were left out, such as totals, and about rows that were kept although they look
     /// like one.
     pub fn left_out(&self) -> &[String] {
@@ -235,6 +243,9 @@ impl RecordParser {
             RecordParser::Table(table) => table.read(text),
             RecordParser::JsonLines(lines, mapping) => {
                 let (used, line) = lines.read(text);
+                if matches!(&line, Some(Ok((_, text))) if &**text == PLACEHOLDER_LINE) {
+                    lines.placeholders += 1;
+                }
                 (
                     used,
                     line.and_then(|line| record_from_json_line(line, mapping)),

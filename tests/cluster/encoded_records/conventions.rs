@@ -330,6 +330,10 @@ fn a_line_without_the_separator_is_an_error_unless_it_is_skipped() {
     let notes = produce(&one, "t -K: --file FILE --skip-wrong", input);
     assert_has(&notes, &["Skipped 1 line"]);
     assert_eq!(keys_and_values(&one, "t"), json!([["a", "1"], ["c", "3"]]));
+
+    // The skipped line has a position, as it will once it is corrected.
+    produce(&one, "rest -K: --file FILE --skip-wrong --skip 2", input);
+    assert_eq!(keys_and_values(&one, "rest"), json!([["c", "3"]]));
 }
 
 fn piped_error(one: &RegistryKlar, options: &str, input: &str) -> String {

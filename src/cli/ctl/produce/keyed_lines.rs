@@ -5,7 +5,7 @@ use std::path::Path;
 
 use klar_files::import::SampledFile;
 use klar_files::{
-    FileRecord, KeySeparator, NamedFileFormat, RecordFormatError, RecordReader,
+    FileRecord, KeySeparator, NamedFileFormat, PLACEHOLDER_LINE, RecordFormatError, RecordReader,
     SplitRecordDetector, SplitRecordWarning,
 };
 use klar_model::amounts::pluralize;
@@ -139,11 +139,17 @@ impl KeyedFileConverter {
         skips_wrong: bool,
         to: &mut Vec<u8>,
     ) -> Result<(), RecordFormatError> {
+        to.extend((self.lines + 1..record.line).map(|_| b'\n'));
+        self.lines = record.line;
+
         match self.separator.split(&mut record) {
             Ok(()) => {}
             Err(error) if skips_wrong => {
                 self.skipped += 1;
                 self.first_skipped.get_or_insert(error);
+                // `--skip` and `--already-sent` count it, so that they still hold once the line is corrected.
+                to.extend_from_slice(PLACEHOLDER_LINE.as_bytes());
+                to.push(b'\n');
                 return Ok(());
             }
             Err(error) => {
@@ -158,9 +164,7 @@ impl KeyedFileConverter {
             self.split = SplitRecordDetector::default().add(&record);
         }
 
-        to.extend((self.lines + 1..record.line).map(|_| b'\n'));
         record.write_for_import(true, to);
-        self.lines = record.line;
         Ok(())
     }
 

@@ -207,7 +207,7 @@ impl ChunkReader {
                 break;
             };
             bytes += next.as_ref().map_or(0, FileRecord::bytes);
-            let position = self.position;
+            let position = self.position + self.reader.placeholders();
             self.position += 1;
             if next.is_ok() && self.selection.already_sent.contains(None, position) {
                 continue;
@@ -293,7 +293,11 @@ mod tests {
 
     #[test]
     fn an_invalid_record_does_not_move_the_positions_after_it() {
-        for (second, positions) in [(r#"{"value":"b"}"#, &[1, 3][..]), (r#"{"value":"#, &[3])] {
+        for (second, positions) in [
+            (r#"{"value":"b"}"#, &[1, 3][..]),
+            (r#"{"value":"#, &[3]),
+            (crate::PLACEHOLDER_LINE, &[3]),
+        ] {
             let lines = [
                 r#"{"value":"a"}"#,
                 second,
