@@ -18,6 +18,8 @@ pub struct TimeWarnings {
     warnings: Vec<FieldTimeWarning>,
     /// The sentence about an implausible time, which stops a write.
     unlikely: Option<String>,
+    /// Whether it lists those beyond the limit too, one by one. An earlier part of the file may have their warning.
+    is_part: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,30 @@ fn describe(field: &FieldPath, line: u64) -> String {
 }
 
 impl TimeWarnings {
+    /// For some records of a file, whose warnings go into [`TimeWarnings::merge`].
+    pub(super) fn for_part_of_file() -> TimeWarnings {
+        TimeWarnings {
+            is_part: true,
+            ..TimeWarnings::default()
+        }
+    }
+
+    /// Adds the warnings of the next part of a file.
+    pub(super) fn merge(&mut self, part: TimeWarnings) {
+        for warning in part.warnings {
+            match self.position(warning.field.as_ref(), warning.aspect) {
+                Some(index) => self.warnings[index].repeats += warning.repeats + 1,
+                None if self.warnings.len() < MAX_WARNINGS => self.warnings.push(warning),
+                None => {}
+            }
+        }
+    }
+
+    fn position(&self, field: Option<&FieldPath>, aspect: TimeAspect) -> Option<usize> {
+        let mut known = self.warnings.iter().take(MAX_WARNINGS);
+        known.position(|known| known.aspect == aspect && known.field.as_ref() == field)
+    }
+
     pub fn add_timestamp(&mut self, record: &FileRecord) {
         if let Some(ms) = record.timestamp_ms
             && let Some(time) = ImplausibleTime::of_ms(ms)
@@ -140,10 +166,10 @@ impl TimeWarnings {
                 .retain(|step| matches!(step, PathStep::Field(_)));
         }
 
-        let is_same = |known: &FieldTimeWarning| known.aspect == aspect && known.field == field;
-        match self.warnings.iter().position(is_same) {
+        let has_room = self.is_part || self.warnings.len() < MAX_WARNINGS;
+        match self.position(field.as_ref(), aspect) {
             Some(index) => self.warnings[index].repeats += 1,
-            None if self.warnings.len() < MAX_WARNINGS => self.warnings.push(FieldTimeWarning {
+            None if has_room => self.warnings.push(FieldTimeWarning {
                 field,
                 aspect,
                 text: text(),
@@ -168,5 +194,33 @@ impl TimeWarnings {
             ),
         };
         self.warnings.iter().map(with_count).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_file_add_up_to_its_warnings() {
+        let mut whole = TimeWarnings::default();
+        let mut merged = TimeWarnings::default();
+
+        // The second part reaches its limit before it comes to the fields of the first.
+        for numbers in [vec![0, 1, 0], Vec::from_iter((0..40).rev().chain(0..40))] {
+            let mut part = TimeWarnings::for_part_of_file();
+            for (line, number) in (1..).zip(numbers) {
+                let field = FieldPath {
+                    part: RecordPart::Value,
+                    steps: vec![PathStep::Field(format!("at{number}"))],
+                };
+                whole.add_assumed_zone(&field, line, None);
+                part.add_assumed_zone(&field, line, None);
+            }
+            merged.merge(part);
+        }
+
+        assert_eq!(merged.counted(), whole.counted());
+        assert_eq!(merged.counted().len(), MAX_WARNINGS);
     }
 }

@@ -5,6 +5,7 @@
 //! explains how to continue. In a transaction, either the whole file is committed or nothing.
 
 mod failed;
+mod parallel;
 mod reading;
 mod transactional;
 

@@ -1,4 +1,7 @@
 //! Reads the records of a file in chunks of a limited size.
+//!
+//! A chunk is parsed, prepared and joined. The first and the last stage take the chunks in order. The second keeps no state,
+//! so a caller with threads can prepare several chunks at once, and gets the same result.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _};
@@ -19,7 +22,7 @@ use crate::{
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 * 1024;
-/// A chunk ends once its records have this many bytes. Records can be far larger than their rows, since each value
+/// A chunk ends once its records take this many bytes. Records can be far larger than their rows, since each value
 /// repeats the column names.
 const CHUNK_BYTES: usize = 4 * 1024 * 1024;
 
@@ -123,6 +126,49 @@ impl ImportSelection {
         })
     }
 
+    /// The second stage: encodes and checks the records of a chunk.
+    pub fn prepare_chunk<Records: Default + Extend<(u64, FileRecord)>>(
+        &self,
+        parsed: ParsedChunk,
+    ) -> PreparedChunk<Records> {
+        let mut chunk = RecordChunk::<Records> {
+            bytes_read: parsed.bytes_read,
+            end: parsed.end,
+            ..RecordChunk::default()
+        };
+        let mut time_warnings = TimeWarnings::for_part_of_file();
+        let mut named = Vec::new();
+
+        for (position, record) in parsed.records {
+            let record = record.map_err(|error| ReadEnd::InvalidRecord(error.into()));
+            let prepared = record.and_then(|mut record| {
+                let partition = record.partition.filter(|_| self.partition.is_none());
+                self.prepare(&mut record, &mut time_warnings)?;
+                named.extend(partition.map(|partition| (record.key.clone(), partition)));
+                Ok(record)
+            });
+
+            match prepared {
+                Ok(record) => chunk.records.extend([(position, record)]),
+                Err(ReadEnd::InvalidRecord(rejected))
+                    if may_skip(self.skip_wrong, &rejected.error) =>
+                {
+                    chunk.invalid_count += 1;
+                    chunk.first_invalid.get_or_insert(rejected.error);
+                }
+                Err(end) => {
+                    chunk.end = Some(end);
+                    break;
+                }
+            }
+        }
+        PreparedChunk {
+            chunk,
+            time_warnings,
+            named,
+        }
+    }
+
     /// Encodes and checks a record.
     fn prepare(&self, record: &mut FileRecord, notes: &mut TimeWarnings) -> Result<(), ReadEnd> {
         record.partition = self.partition.or(record.partition);
@@ -149,40 +195,35 @@ impl ImportSelection {
 
 /// Reads one file in chunks.
 pub struct ChunkReader {
-    file: File,
-    reader: RecordReader,
-    selection: ImportSelection,
-    /// The position of the next record. Invalid ones count too, because another run may judge them differently.
-    position: u64,
-    time_warnings: TimeWarnings,
-    /// The keys whose partitions the file names, and that have not been checked yet.
-    named_keys: NamedKeySample,
-    highest_partition: Option<PartitionIndex>,
-    buffer: Vec<u8>,
-    bytes_read: u64,
-    /// The reader has records left that did not fit into the last chunk.
-    has_more: bool,
-    is_at_end: bool,
+    pub parser: ChunkParser,
+    pub selection: ImportSelection,
+    pub joiner: ChunkJoiner,
 }
 
 impl ChunkReader {
-    pub fn new(file: File, reader: RecordReader, selection: ImportSelection) -> ChunkReader {
-        ChunkReader {
+    pub fn new(file: File, reader: RecordReader, mut selection: ImportSelection) -> ChunkReader {
+        let parser = ChunkParser {
             file,
             reader,
-            named_keys: selection
-                .preparer
-                .as_ref()
-                .map(RecordPreparer::named_keys)
-                .unwrap_or_default(),
-            highest_partition: None,
-            selection,
+            already_sent: std::mem::take(&mut selection.already_sent),
+            skip_wrong: selection.skip_wrong,
             position: 0,
-            time_warnings: TimeWarnings::default(),
             buffer: vec![0; READ_BYTES],
             bytes_read: 0,
             has_more: false,
             is_at_end: false,
+            has_ended: false,
+        };
+        let preparer = selection.preparer.as_ref();
+        let joiner = ChunkJoiner {
+            time_warnings: TimeWarnings::default(),
+            named_keys: preparer.map(RecordPreparer::named_keys).unwrap_or_default(),
+            highest_partition: None,
+        };
+        ChunkReader {
+            parser,
+            selection,
+            joiner,
         }
     }
 
@@ -190,73 +231,83 @@ impl ChunkReader {
     pub fn next_chunk<Records: Default + Extend<(u64, FileRecord)>>(
         &mut self,
     ) -> RecordChunk<Records> {
-        let fed = if self.has_more { Ok(()) } else { self.feed() };
-        let mut chunk = RecordChunk::<Records> {
-            bytes_read: self.bytes_read,
-            end: fed.err().map(ReadEnd::Unreadable),
-            ..RecordChunk::default()
-        };
-        let mut bytes = 0;
-        while chunk.end.is_none() && bytes < CHUNK_BYTES {
-            let Some(next) = self.reader.next() else {
-                if self.is_at_end {
-                    let end = self.check_named_keys().err();
-                    chunk.end =
-                        end.or_else(|| Some(ReadEnd::EndOfFile(self.reader.left_out().to_vec())));
-                }
-                break;
-            };
-            bytes += next.as_ref().map_or(0, FileRecord::bytes);
-            let position = self.position + self.reader.placeholders();
-            self.position += 1;
-            if next.is_ok() && self.selection.already_sent.contains(None, position) {
-                continue;
-            }
+        let prepared = self.selection.prepare_chunk(self.parser.parse_chunk());
+        self.joiner.join(&self.selection, prepared)
+    }
+}
 
-            let next = next.map_err(|error| ReadEnd::InvalidRecord(error.into()));
-            match next.and_then(|record| self.prepare(record)) {
-                Ok(record) => chunk.records.extend([(position, record)]),
-                Err(ReadEnd::InvalidRecord(rejected)) if self.may_skip(&rejected.error) => {
-                    chunk.invalid_count += 1;
-                    chunk.first_invalid.get_or_insert(rejected.error);
-                }
-                Err(end) => chunk.end = Some(end),
-            }
+/// The records of a chunk as the file has them, each after its position. Their errors may be skipped.
+pub struct ParsedChunk {
+    records: Vec<(u64, Result<FileRecord, RecordFormatError>)>,
+    bytes_read: u64,
+    end: Option<ReadEnd>,
+}
+
+/// A chunk, with what it adds to the findings about the whole file.
+pub struct PreparedChunk<Records = PackedRecords> {
+    chunk: RecordChunk<Records>,
+    time_warnings: TimeWarnings,
+    /// The partitions that the file names, each after its record's key.
+    named: Vec<(Option<Vec<u8>>, PartitionIndex)>,
+}
+
+/// The last stage: judges what only several chunks show.
+pub struct ChunkJoiner {
+    time_warnings: TimeWarnings,
+    /// The keys whose partitions the file names, and that have not been checked yet.
+    named_keys: NamedKeySample,
+    highest_partition: Option<PartitionIndex>,
+}
+
+impl ChunkJoiner {
+    /// Takes the chunks in the order of the file.
+    pub fn join<Records>(
+        &mut self,
+        selection: &ImportSelection,
+        prepared: PreparedChunk<Records>,
+    ) -> RecordChunk<Records> {
+        let mut chunk = prepared.chunk;
+        self.time_warnings.merge(prepared.time_warnings);
+
+        // These records come before the one that may have ended the chunk, so their doubt comes first too.
+        let mut checked = self.add_named(selection, &prepared.named);
+        if checked.is_ok() && matches!(chunk.end, Some(ReadEnd::EndOfFile(_))) {
+            checked = self.check_named_keys(selection);
         }
-        self.has_more = bytes >= CHUNK_BYTES;
+        if let Err(doubt) = checked {
+            chunk.end = Some(doubt);
+        }
+
         if chunk.end.is_some() {
             chunk.time_warnings = self.time_warnings.counted();
         }
         chunk
     }
 
-    fn may_skip(&self, error: &RecordFormatError) -> bool {
-        self.selection.skip_wrong && error.setting.is_none() && !self.reader.has_failed()
-    }
-
-    fn prepare(&mut self, mut record: FileRecord) -> Result<FileRecord, ReadEnd> {
-        let selection = &self.selection;
-        let named = record.partition.filter(|_| selection.partition.is_none());
-        selection.prepare(&mut record, &mut self.time_warnings)?;
-        self.named_keys.add(record.key.as_deref(), named);
-        self.highest_partition = self.highest_partition.max(named);
-
+    fn add_named(
+        &mut self,
+        selection: &ImportSelection,
+        named: &[(Option<Vec<u8>>, PartitionIndex)],
+    ) -> Result<(), ReadEnd> {
         // A missing topic gets its number of partitions from the whole file, so only the end can judge its keys.
-        let is_created = selection
-            .limits
-            .as_ref()
-            .is_some_and(TopicLimits::is_created_by_write);
-        if self.named_keys.is_full() && !is_created {
-            self.check_named_keys()?;
+        let limits = selection.limits.as_ref();
+        let is_created = limits.is_some_and(TopicLimits::is_created_by_write);
+
+        for (key, partition) in named {
+            self.named_keys.add(key.as_deref(), Some(*partition));
+            self.highest_partition = self.highest_partition.max(Some(*partition));
+            if self.named_keys.is_full() && !is_created {
+                self.check_named_keys(selection)?;
+            }
         }
-        Ok(record)
+        Ok(())
     }
 
-    fn check_named_keys(&mut self) -> Result<(), ReadEnd> {
-        let Some(preparer) = &self.selection.preparer else {
+    fn check_named_keys(&mut self, selection: &ImportSelection) -> Result<(), ReadEnd> {
+        let Some(preparer) = &selection.preparer else {
             return Ok(());
         };
-        let limits = self.selection.limits.as_ref().zip(self.highest_partition);
+        let limits = selection.limits.as_ref().zip(self.highest_partition);
         let partitions = limits.and_then(|(limits, highest)| limits.partitions_after(highest));
 
         let keys = std::mem::replace(&mut self.named_keys, preparer.named_keys());
@@ -264,6 +315,63 @@ impl ChunkReader {
             Some(doubt) => Err(ReadEnd::Doubt(0, Box::new(doubt))),
             None => Ok(()),
         }
+    }
+}
+
+/// The first stage: turns the file's bytes into records.
+pub struct ChunkParser {
+    file: File,
+    reader: RecordReader,
+    already_sent: AlreadySent,
+    skip_wrong: bool,
+    /// The records so far. Invalid ones count too, because another run may judge them differently.
+    position: u64,
+    buffer: Vec<u8>,
+    bytes_read: u64,
+    /// The reader has records left that did not fit into the last chunk.
+    has_more: bool,
+    is_at_end: bool,
+    has_ended: bool,
+}
+
+impl ChunkParser {
+    /// Whether it has returned its last chunk.
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
+    pub fn parse_chunk(&mut self) -> ParsedChunk {
+        let fed = if self.has_more { Ok(()) } else { self.feed() };
+        let mut chunk = ParsedChunk {
+            records: Vec::new(),
+            bytes_read: self.bytes_read,
+            end: fed.err().map(ReadEnd::Unreadable),
+        };
+
+        let mut bytes = 0;
+        while chunk.end.is_none() && bytes < CHUNK_BYTES {
+            let Some(next) = self.reader.next() else {
+                if self.is_at_end {
+                    chunk.end = Some(ReadEnd::EndOfFile(self.reader.left_out().to_vec()));
+                }
+                break;
+            };
+            bytes += size_of::<FileRecord>() + next.as_ref().map_or(0, FileRecord::bytes);
+            let position = self.position + self.reader.placeholders();
+            self.position += 1;
+
+            match next {
+                Ok(_) if self.already_sent.contains(None, position) => {}
+                Err(error) if !may_skip(self.skip_wrong, &error) || self.reader.has_failed() => {
+                    chunk.end = Some(ReadEnd::InvalidRecord(error.into()));
+                }
+                next => chunk.records.push((position, next)),
+            }
+        }
+
+        self.has_more = bytes >= CHUNK_BYTES;
+        self.has_ended = chunk.end.is_some();
+        chunk
     }
 
     fn feed(&mut self) -> io::Result<()> {
@@ -281,6 +389,10 @@ impl ChunkReader {
         self.is_at_end = bytes == 0;
         Ok(())
     }
+}
+
+fn may_skip(skip_wrong: bool, error: &RecordFormatError) -> bool {
+    skip_wrong && error.setting.is_none()
 }
 
 #[cfg(test)]

@@ -13,7 +13,9 @@ use std::path::Path;
 
 pub use already_sent::{AlreadySent, SentSpan, SpanUnit};
 pub use check::{FileCheck, open_chunks, skipped_note};
-pub use chunks::{ChunkReader, ImportSelection, ReadEnd, RecordChunk, SampledFile};
+pub use chunks::{
+    ChunkParser, ChunkReader, ImportSelection, PreparedChunk, ReadEnd, RecordChunk, SampledFile,
+};
 pub use limits::{
     KEEP_FOREVER, MAX_SENT_RECORD_BYTES, RejectedRecord, TopicLimits, kept_forever_note,
 };

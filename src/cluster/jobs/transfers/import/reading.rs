@@ -12,6 +12,8 @@ use klar_files::{FormatSample, RecordPreparer, SchemaFieldNames, sample};
 use klar_model::{Failure, ImportPlan, STDIN_FILE_NAME};
 use tokio::sync::{mpsc, oneshot};
 
+use super::parallel::read_in_parallel;
+
 /// How many chunks the reader thread reads ahead.
 const CHUNKS_AHEAD: usize = 4;
 /// The most memory for records that wait for the end of their file's check.
@@ -149,18 +151,15 @@ impl<'a> ImportFile<'a> {
         &self,
         confirm: impl Fn() -> Result<(), Failure> + Send + 'static,
     ) -> Result<ChunkReceiver, Failure> {
-        let mut chunks = open_chunks(self.plan, self.limits, self.preparer)?;
+        let chunks = open_chunks(self.plan, self.limits, self.preparer)?;
         let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
         let work = move || {
-            loop {
-                let chunk: RecordChunk = chunks.next_chunk();
+            read_in_parallel(chunks, |chunk| {
                 let confirmed = confirm();
                 let is_last = chunk.end.is_some() || confirmed.is_err();
                 // The receiver is dropped when the transfer is cancelled.
-                if sender.blocking_send(confirmed.map(|()| chunk)).is_err() || is_last {
-                    return;
-                }
-            }
+                sender.blocking_send(confirmed.map(|()| chunk)).is_ok() && !is_last
+            });
         };
         let thread = std::thread::Builder::new().name("read records".into());
         let spawned = thread.spawn(work);
