@@ -232,9 +232,8 @@ impl RowSplitter {
                 self.is_after_cr = byte == b'\r';
             }
             self.begin_plain(byte, is_line_end);
-            let run = self.plain_run_length(&bytes[at..]);
+            let run = self.take_run(&text[at..]);
             if run > 0 {
-                self.append(&text[at..at + run]);
                 at += run;
             } else {
                 at += 1;
@@ -250,6 +249,28 @@ impl RowSplitter {
             }
         }
         (at, RowReadResult::NeedsInput)
+    }
+
+    /// Adds the text up to the next byte with a special meaning to the field. Returns the bytes consumed.
+    fn take_run(&mut self, text: &str) -> usize {
+        let bytes = text.as_bytes();
+        let mut at = 0;
+        loop {
+            let run = self.plain_run_length(&bytes[at..]);
+            if run > 0 {
+                self.append(&text[at..at + run]);
+                at += run;
+            }
+
+            // A field with JSON has a doubled quote every few bytes.
+            let may_be_doubled = self.state == RowScanState::Quoted && !self.has_backslashes;
+            if !may_be_doubled || !bytes[at..].starts_with(b"\"\"") {
+                return at;
+            }
+            self.needs_quotes = true;
+            self.row.text.push('"');
+            at += 2;
+        }
     }
 
     /// The number of following bytes that have no special meaning in this state.
@@ -270,8 +291,8 @@ impl RowSplitter {
         if matches!(self.state, RowScanState::Skipped | RowScanState::Failed) {
             return;
         }
-        if self.state == RowScanState::Quoted && text.as_bytes().contains(&self.separator) {
-            self.needs_quotes = true;
+        if self.state == RowScanState::Quoted && !self.needs_quotes {
+            self.needs_quotes = text.as_bytes().contains(&self.separator);
         }
         self.row.text.push_str(text);
     }

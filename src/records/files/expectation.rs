@@ -298,8 +298,17 @@ fn unquoted(json: Vec<u8>) -> Option<String> {
 
 pub(super) fn is_text(bytes: &[u8]) -> bool {
     let is_printable = |character: char| !character.is_control() || character.is_whitespace();
+    // In UTF-8, the control characters from U+0080 on begin with 0xC2.
+    let may_be_control = |byte: &u8| u8::from(matches!(byte, 0..b' ' | 0x7f | 0xc2));
+    let has_no_control = || {
+        bytes
+            .iter()
+            .fold(0, |found, byte| found | may_be_control(byte))
+            == 0
+    };
     has_only_printable_ascii(bytes)
-        || str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_printable))
+        || str::from_utf8(bytes)
+            .is_ok_and(|text| has_no_control() || text.chars().all(is_printable))
 }
 
 /// Without an early end, the compiler tests many bytes at once.

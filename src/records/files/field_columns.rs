@@ -287,14 +287,36 @@ pub fn field_path(column: &str) -> Vec<String> {
 
 /// Builds the object that has these fields. No path may be empty.
 pub fn nest(fields: Vec<(&[String], impl AsRef<str>)>) -> Result<String, RecordFormatError> {
-    let placed = fields.iter().map(|(path, json)| (0, *path, json.as_ref()));
-    let mut placed = Vec::from_iter(placed);
-    let sizes = placed
+    let sizes = fields
         .iter()
-        .map(|(_, path, json)| path[0].len() + json.len() + 4);
+        .map(|(path, json)| path[0].len() + json.as_ref().len() + 4);
     let mut object = String::with_capacity(sizes.sum::<usize>() + 1);
-    push_object(&mut object, &mut placed)?;
+
+    if is_flat(&fields) {
+        for (path, json) in &fields {
+            object.push(if object.is_empty() { '{' } else { ',' });
+            json::push_quoted(&mut object, &path[0]);
+            object.push(':');
+            object.push_str(json.as_ref());
+        }
+        object.push('}');
+        return Ok(object);
+    }
+
+    let placed = fields.iter().map(|(path, json)| (0, *path, json.as_ref()));
+    push_object(&mut object, &mut Vec::from_iter(placed))?;
     Ok(object)
+}
+
+/// Whether these are a few fields that are each a member of their own, as in most rows. They need no grouping.
+fn is_flat(fields: &[(&[String], impl AsRef<str>)]) -> bool {
+    const MAX_COMPARED_FIELDS: usize = 32;
+
+    let is_own_member = |at: usize| {
+        let path = fields[at].0;
+        path.len() == 1 && fields[..at].iter().all(|earlier| earlier.0[0] != path[0])
+    };
+    (1..=MAX_COMPARED_FIELDS).contains(&fields.len()) && (0..fields.len()).all(is_own_member)
 }
 
 /// Each field comes with room for the position of its member. Members are in the order of their first fields.

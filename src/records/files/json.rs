@@ -234,8 +234,8 @@ pub fn check(text: &str, line: u64) -> Result<(), RecordFormatError> {
 }
 
 fn may_have_surrogates(text: &str) -> bool {
-    let bytes = text.as_bytes();
-    memchr::memchr_iter(b'\\', bytes).any(|at| matches!(bytes[at + 1..], [b'u', b'd' | b'D', ..]))
+    memchr::memchr(b'\\', text.as_bytes()).is_some()
+        && (text.contains("\\ud") || text.contains("\\uD"))
 }
 
 /// A quick test that most valid JSON passes, and no other.
@@ -353,22 +353,36 @@ pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     found.map(|(_, value)| value)
 }
 
-/// Whether JSON has this text between its quotes as it is.
-fn needs_no_escapes(text: &str) -> bool {
-    klar_decode::json_unescaped_end(text.as_bytes(), 0) == text.len()
-}
-
-/// The text of a JSON string without escapes.
-fn plain_string(json: &str) -> Option<&str> {
-    let text = json.strip_prefix('"')?.strip_suffix('"')?;
-    needs_no_escapes(text).then_some(text)
+/// The beginning of a text that JSON has between its quotes as it is, and the rest.
+#[inline(always)]
+fn split_unescaped(text: &str) -> (&str, &str) {
+    text.split_at(klar_decode::json_unescaped_end(text.as_bytes(), 0))
 }
 
 /// Like [`unquote`], but only a string with escapes is copied.
 pub fn unquoted(quoted: &str) -> Cow<'_, str> {
-    match plain_string(quoted) {
-        Some(text) => Cow::Borrowed(text),
-        None => Cow::Owned(serde_json::from_str(quoted).unwrap_or_default()),
+    simply_unquoted(quoted)
+        .unwrap_or_else(|| Cow::Owned(serde_json::from_str(quoted).unwrap_or_default()))
+}
+
+/// The text of a string that escapes only quotes and backslashes, as JSON inside a string does.
+fn simply_unquoted(quoted: &str) -> Option<Cow<'_, str>> {
+    let inside = quoted.strip_prefix('"')?.strip_suffix('"')?;
+    let (mut plain, mut rest) = split_unescaped(inside);
+    if rest.is_empty() {
+        return Some(Cow::Borrowed(plain));
+    }
+
+    let mut text = String::with_capacity(inside.len());
+    loop {
+        text.push_str(plain);
+        match rest.as_bytes() {
+            [] => return Some(Cow::Owned(text)),
+            [b'\\', b'"', ..] => text.push('"'),
+            [b'\\', b'\\', ..] => text.push('\\'),
+            _ => return None,
+        }
+        (plain, rest) = split_unescaped(&rest[2..]);
     }
 }
 
@@ -384,23 +398,50 @@ pub fn quoted(text: &str) -> String {
     json
 }
 
-pub fn push_quoted(json: &mut String, text: &str) {
-    if needs_no_escapes(text) {
-        json.push('"');
-        json.push_str(text);
-        json.push('"');
-    } else {
-        json.push_str(&serde_json::to_string(text).expect("text is always JSON"));
+pub fn push_quoted(json: &mut String, mut text: &str) {
+    json.push('"');
+    loop {
+        let (plain, rest) = split_unescaped(text);
+        json.push_str(plain);
+        match rest.as_bytes().first() {
+            None => return json.push('"'),
+            Some(b'"') => json.push_str("\\\""),
+            Some(b'\\') => json.push_str("\\\\"),
+            // Control characters are rare. serde_json writes the rest, with the closing quote.
+            Some(_) => {
+                let quoted = serde_json::to_string(rest).expect("text is always JSON");
+                return json.push_str(&quoted[1..]);
+            }
+        }
+        text = &rest[1..];
     }
 }
 
 /// Like [`compact`], but only JSON that may change is copied.
 pub fn compacted(json: &str) -> Cow<'_, str> {
-    let may_change = |byte: u8| byte == b'\\' || byte.is_ascii_whitespace();
-    if plain_string(json).is_some() || !json.bytes().any(may_change) {
+    if is_compact(json.as_bytes()) {
         return Cow::Borrowed(json);
     }
     Cow::Owned(compact(json))
+}
+
+/// Whether JSON has no space between its tokens, and only escapes that [`compact`] keeps.
+fn is_compact(json: &[u8]) -> bool {
+    let mut at = 0;
+    let mut is_in_string = false;
+    loop {
+        if is_in_string {
+            at = klar_decode::json_unescaped_end(json, at);
+        }
+        match &json[at..] {
+            [] => return !is_in_string,
+            [b'"', ..] => is_in_string = !is_in_string,
+            [b'\\', b'"' | b'\\' | b'b' | b'f' | b'n' | b'r' | b't', ..] if is_in_string => at += 1,
+            [b'\\' | 0..=b' ', ..] => return false,
+            _ => {}
+        }
+        at += 1;
+    }
 }
 
 /// Converts a JSON value to a record's key or value: a string becomes its text, null becomes `None`, and anything else
@@ -454,6 +495,14 @@ mod tests {
     ];
 
     proptest! {
+        #[test]
+        fn strings_are_quoted_as_serde_json_does(text in r#"[a é"\\/\n\x01\x7f]{0,24}"#) {
+            let json = quoted(&text);
+            prop_assert_eq!(&json, &serde_json::to_string(&text).unwrap());
+            prop_assert_eq!(&unquote(&json), &text);
+            prop_assert_eq!(compacted(&json), compact(&json));
+        }
+
         #[test]
         fn the_shortcuts_agree_with_serde_json(
             pairs in proptest::collection::vec(
