@@ -219,10 +219,19 @@ pub fn parse_position(text: &str, now: &Zoned) -> Result<ParsedTime, &'static st
 
 /// Whether text is a bare number, with or without a sign and a fraction.
 pub fn is_bare_number(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let mut parts = unsigned.splitn(2, ['.', ',']);
-    unsigned.starts_with(|c: char| c.is_ascii_digit())
-        && parts.all(|part| part.bytes().all(|byte| byte.is_ascii_digit()))
+    let unsigned = match text.as_bytes() {
+        [b'-' | b'+', rest @ ..] => rest,
+        all => all,
+    };
+    let digits = unsigned
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .count();
+    match &unsigned[digits..] {
+        [] => digits > 0,
+        [b'.' | b',', fraction @ ..] => digits > 0 && fraction.iter().all(u8::is_ascii_digit),
+        _ => false,
+    }
 }
 
 /// Whether text is a date or a time of day whose meaning depends on a zone that it does not name.

@@ -163,6 +163,11 @@ impl DateParser {
     /// Whether the text is a number that is more likely something else than a time, such as `2019` or an order number
     /// such as `202401311200`.
     pub fn is_implausible(&self, text: &str) -> bool {
+        // Every cell of a file comes here, unless its column has shown such a number.
+        if text.as_bytes().first().is_some_and(u8::is_ascii_alphabetic) || is_plausible_ms(text) {
+            return false;
+        }
+
         let text = text.trim();
         // An amount with decimals is no time at all, and wording that error for each cell of a file would be slow.
         let is_amount =
@@ -177,6 +182,10 @@ impl DateParser {
 
     /// Whether the text is a plausible time in either date order.
     pub fn is_plausible(&self, text: &str) -> bool {
+        if is_plausible_ms(text) {
+            return true;
+        }
+
         let reads = |order| {
             let order = Some(order);
             let dates = DateParser {
@@ -249,6 +258,15 @@ fn error_for(text: &str, error: TimeParseError) -> RecordFormatError {
         setting,
         ..RecordFormatError::new(text, why, remedy)
     }
+}
+
+/// Whether text is the usual count of milliseconds since 1970. No compact date and no serial number has as many digits.
+fn is_plausible_ms(text: &str) -> bool {
+    text.len() == "1769860800000".len()
+        && !text.starts_with('+')
+        && text
+            .parse::<i64>()
+            .is_ok_and(|ms| PLAUSIBLE_MS.contains(&ms))
 }
 
 fn components(text: &str) -> Option<TimeComponents> {

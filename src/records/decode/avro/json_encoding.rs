@@ -106,15 +106,21 @@ struct OutlineNode {
 impl JsonOutline {
     /// Adds a cell, which is a JSON object, a JSON list or text.
     pub fn add(&mut self, column: usize, cell: &str) {
-        let mut outline = self.column(column).take().unwrap_or_default();
         if cell.starts_with(['{', '['])
             && let Ok(json) = FieldArena::from_json(cell.as_bytes())
         {
+            let mut outline = self.column(column).take().unwrap_or_default();
             self.add_value(&mut outline, json.root(), 0);
-        } else {
-            self.add_kind(&mut outline, ValueKind::of_text(cell));
+            self.columns[column] = Some(outline);
+            return;
         }
-        self.columns[column] = Some(outline);
+
+        let kind = ValueKind::of_text(cell);
+        self.may_have_signs |= kind == ValueKind::RawText;
+        self.column(column)
+            .get_or_insert_default()
+            .kinds
+            .insert(kind);
     }
 
     fn column(&mut self, column: usize) -> &mut Option<OutlineNode> {
@@ -134,15 +140,12 @@ impl JsonOutline {
         }
     }
 
-    fn add_kind(&mut self, outline: &mut OutlineNode, kind: ValueKind) {
-        self.may_have_signs |= kind == ValueKind::RawText;
-        outline.kinds.insert(kind);
-    }
-
     fn add_value(&mut self, outline: &mut OutlineNode, node: ArenaNode<'_>, depth: usize) {
         if let Some(kind) = ValueKind::of(node) {
             self.may_have_signs |= node.as_text().is_some_and(is_short_number);
-            return self.add_kind(outline, kind);
+            self.may_have_signs |= kind == ValueKind::RawText;
+            outline.kinds.insert(kind);
+            return;
         }
         if !node.is_object() {
             for item in node.children() {
@@ -154,17 +157,18 @@ impl JsonOutline {
         self.may_have_signs |= node.children().count() == 1;
         for member in node.children() {
             let name = member.name();
+            if let Some(inner) = outline.members.get_mut(name) {
+                self.add_value(inner, member, depth + 1);
+                continue;
+            }
+
             let bytes = self.kept_bytes + name.len() + OUTLINE_MEMBER_BYTES;
             let has_room = bytes <= MAX_OUTLINE_BYTES
                 && outline.members.len() < MAX_OUTLINE_MEMBERS
                 && depth < MAX_OUTLINE_DEPTH;
-            if has_room && !outline.members.contains_key(name) {
-                outline
-                    .members
-                    .insert(name.to_owned(), OutlineNode::default());
+            if has_room {
                 self.kept_bytes = bytes;
-            }
-            if let Some(inner) = outline.members.get_mut(name) {
+                let inner = outline.members.entry(name.to_owned()).or_default();
                 self.add_value(inner, member, depth + 1);
             }
         }
