@@ -51,7 +51,9 @@ impl KeySeparator {
         };
 
         record.key = Some(line[..start].to_vec());
-        record.value = Some(line[start + separator.len()..].to_vec());
+        if let Some(value) = &mut record.value {
+            value.drain(..start + separator.len());
+        }
         Ok(())
     }
 }
@@ -82,37 +84,69 @@ impl FileRecord {
         self.key.take_if(|key| key.is_empty());
         self.value.take_if(|value| value.is_empty());
     }
+}
 
-    /// Writes all but its partition as a line of JSON, which an import reads back as the same record. `has_keys` says
-    /// whether any record of the input may have a key.
-    pub fn write_for_import(&self, has_keys: bool, to: &mut Vec<u8>) {
-        let member = |name: &str, bytes: &Option<Vec<u8>>| {
-            let Some(bytes) = bytes else {
-                return format!("\"{name}\":null");
-            };
-            match str::from_utf8(bytes) {
-                Ok(text) => ["\"", name, "\":", &json::quoted(text)].concat(),
-                Err(_) => format!("\"{name}_base64\":\"{}\"", STANDARD.encode(bytes)),
-            }
-        };
-        let mut append = |parts: &[&str]| {
-            for part in parts {
-                to.extend_from_slice(part.as_bytes());
-            }
-        };
+/// Writes records as lines of JSON, which an import reads back as the same records.
+pub struct ImportLineWriter {
+    has_keys: bool,
+    shared_key: Option<Vec<u8>>,
+    /// What follows the value in every line.
+    ending: String,
+    line: String,
+}
 
-        append(&["{"]);
-        if has_keys {
-            append(&[&member("key", &self.key), ","]);
+impl ImportLineWriter {
+    /// `has_keys` says whether any record may have a key. All get the timestamp and the headers of `shared`, and its key if
+    /// it has one.
+    pub fn new(has_keys: bool, shared: &FileRecord) -> ImportLineWriter {
+        let mut ending = String::new();
+        if let Some(ms) = shared.timestamp_ms {
+            ending += &format!(",\"timestamp\":\"{}\"", format_timestamp(ms));
         }
-        append(&[&member("value", &self.value)]);
-        if let Some(ms) = self.timestamp_ms {
-            append(&[",\"timestamp\":\"", &format_timestamp(ms), "\""]);
+        if let Some((name, headers)) = headers(shared) {
+            ending += &format!(",\"{name}\":{headers}");
         }
-        if let Some((name, headers)) = headers(self) {
-            append(&[",\"", name, "\":", &headers]);
+
+        ImportLineWriter {
+            has_keys,
+            shared_key: shared.key.clone(),
+            ending: ending + "}\n",
+            line: String::new(),
         }
-        append(&["}\n"]);
+    }
+
+    /// Only the key and the value of `record` count.
+    pub fn write(&mut self, record: &FileRecord, to: &mut Vec<u8>) {
+        let line = &mut self.line;
+        line.clear();
+        line.push('{');
+        if self.has_keys {
+            let key = self.shared_key.as_deref().or(record.key.as_deref());
+            push_member(line, "key", key);
+            line.push(',');
+        }
+        push_member(line, "value", record.value.as_deref());
+
+        to.extend_from_slice(line.as_bytes());
+        to.extend_from_slice(self.ending.as_bytes());
+    }
+}
+
+fn push_member(line: &mut String, name: &str, bytes: Option<&[u8]>) {
+    line.push('"');
+    line.push_str(name);
+    let Some(bytes) = bytes else {
+        line.push_str("\":null");
+        return;
+    };
+
+    if let Ok(text) = str::from_utf8(bytes) {
+        line.push_str("\":");
+        json::push_quoted(line, text);
+    } else {
+        line.push_str("_base64\":\"");
+        STANDARD.encode_string(bytes, line);
+        line.push('"');
     }
 }
 
@@ -159,10 +193,11 @@ mod tests {
             line,
             ..options.clone()
         }));
+        let mut writer = ImportLineWriter::new(has_keys, options);
         let mut all = Vec::new();
         records
             .iter()
-            .for_each(|record| record.write_for_import(has_keys, &mut all));
+            .for_each(|record| writer.write(record, &mut all));
         let requested = FileReadSettings {
             format: Some(FileFormat::JsonLines),
             encoding: Some("utf-8".into()),
@@ -171,7 +206,7 @@ mod tests {
 
         for first in &records {
             let mut beginning = Vec::new();
-            first.write_for_import(has_keys, &mut beginning);
+            writer.write(first, &mut beginning);
             let sampled = sample("", &beginning, false, &requested).unwrap();
 
             // The reader's own beginning has only lines like the first.

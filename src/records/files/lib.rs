@@ -77,7 +77,7 @@ pub use expected_schema::ExpectedSchema;
 pub use fields::{FieldRules, RuleOutcome, connect_schema};
 pub use input::FileInput;
 pub use json::compact as compact_json;
-pub use keyed_lines::KeySeparator;
+pub use keyed_lines::{ImportLineWriter, KeySeparator};
 use klar_base::ids::PartitionIndex;
 pub use lines::{PLACEHOLDER_LINE, decode_value as decode_line};
 pub use mapping::SINGLE_COLUMN_USES;

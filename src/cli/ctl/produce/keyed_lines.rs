@@ -5,8 +5,8 @@ use std::path::Path;
 
 use klar_files::import::SampledFile;
 use klar_files::{
-    FileRecord, KeySeparator, NamedFileFormat, PLACEHOLDER_LINE, RecordFormatError, RecordReader,
-    SplitRecordDetector, SplitRecordWarning,
+    FileRecord, ImportLineWriter, KeySeparator, NamedFileFormat, PLACEHOLDER_LINE,
+    RecordFormatError, RecordReader, SplitRecordDetector, SplitRecordWarning,
 };
 use klar_model::amounts::pluralize;
 use klar_model::{FileFormat, FileReadSettings, FormatChoice};
@@ -83,6 +83,7 @@ pub fn convert(
     let mut converter = KeyedFileConverter {
         separator,
         empty_as_null: arguments.reading.empty_as_null,
+        writer: ImportLineWriter::new(true, &FileRecord::default()),
         lines: 0,
         skipped: 0,
         first_skipped: None,
@@ -126,6 +127,7 @@ pub fn convert(
 struct KeyedFileConverter {
     separator: KeySeparator,
     empty_as_null: bool,
+    writer: ImportLineWriter,
     lines: u64,
     skipped: u64,
     first_skipped: Option<RecordFormatError>,
@@ -164,7 +166,7 @@ impl KeyedFileConverter {
             self.split = SplitRecordDetector::default().add(&record);
         }
 
-        record.write_for_import(true, to);
+        self.writer.write(&record, to);
         Ok(())
     }
 

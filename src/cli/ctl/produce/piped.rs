@@ -14,7 +14,7 @@ use klar_base::ids::Offset;
 use klar_cluster::control::SnapshotScope;
 use klar_files::import::{AlreadySent, SentSpan, SpanUnit, TopicLimits};
 use klar_files::{
-    FileRecord, KeySeparator, MAX_LEADING_RECORDS, PipedAvroJson, RecordWriter,
+    FileRecord, ImportLineWriter, KeySeparator, MAX_LEADING_RECORDS, PipedAvroJson, RecordWriter,
     SplitRecordDetector, decode_line, is_export_line,
 };
 use klar_model::amounts::pluralize;
@@ -328,6 +328,8 @@ impl PipedLineSender<'_> {
         let mut file = BufWriter::new(file);
         let format = self.batch_format();
         let mut writer = RecordWriter::new(FileFormat::Lines, ',');
+        let mut json_writer =
+            ImportLineWriter::new(self.has_keys(), &self.arguments.typed_record(None));
         let (started, mut lines, mut records) = (Instant::now(), 0, 0);
         // The empty first line keeps a value such as `PAR1` from being taken for the signature of a file format.
         let mut text = vec![b'\n'];
@@ -338,15 +340,14 @@ impl PipedLineSender<'_> {
                 records += u64::from(line.is_some());
                 match line {
                     None => text.push(b'\n'),
-                    Some(record) if format == FileFormat::JsonLines => self
-                        .arguments
-                        .typed_record(Some(record))
-                        .write_for_import(self.has_keys(), &mut text),
+                    Some(record) if format == FileFormat::JsonLines => {
+                        json_writer.write(&record, &mut text)
+                    }
                     Some(record) => writer.write(&record, Offset::ZERO, &mut text),
                 }
             }
-            file.write_all(&std::mem::take(&mut text))
-                .map_err(buffer_error)?;
+            file.write_all(&text).map_err(buffer_error)?;
+            text.clear();
 
             let arrived = match self.arguments.transactional_id {
                 Some(_) => self.next_chunk(chunks),

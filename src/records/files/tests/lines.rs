@@ -39,7 +39,7 @@ fn a_keyed_line_is_split_at_its_first_separator_and_imported_unchanged() {
         assert_eq!(record.value.as_deref(), Some(value));
 
         let mut file = Vec::new();
-        record.write_for_import(true, &mut file);
+        ImportLineWriter::new(true, &FileRecord::default()).write(&record, &mut file);
         assert_eq!(sampled("keyed.jsonl", file).records, [record]);
     }
 
