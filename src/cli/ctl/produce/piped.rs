@@ -111,10 +111,12 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
     sender.check_interrupt()?;
 
     let counts = sender.counts;
-    if !sender.has_begun && arguments.key.is_some() {
+    // An empty input has continued nothing, so its list is still needed.
+    if sender.has_begun {
+        AlreadySent::discard(arguments.already_sent.as_deref().unwrap_or_default());
+    } else if arguments.key.is_some() {
         return Err(no_value_error());
     }
-    AlreadySent::discard(arguments.already_sent.as_deref().unwrap_or_default());
 
     let topic = &arguments.topic;
     let sentence = match counts.unacknowledged {
