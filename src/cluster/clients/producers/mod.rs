@@ -6,6 +6,7 @@
 mod given;
 mod held;
 mod singles;
+mod templates;
 mod transactions;
 mod worker;
 

@@ -16,7 +16,8 @@ use klar_model::{
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
-use super::given::{fixed_partition, to_producer_record};
+use super::given::to_producer_record;
+use super::templates::RecordTemplates;
 use super::transactions::ProducerTransactions;
 use super::{MAX_BACKLOG_MS, WRITE_TO};
 use crate::clients::as_user::{ActingUser, explain_denial};
@@ -68,12 +69,6 @@ pub struct ProducerWorker {
     unsendable: u64,
     last_error: Option<Failure>,
     latency_ms: f64,
-}
-
-struct RecordTemplates {
-    key: Option<RecordTemplate>,
-    value: Option<RecordTemplate>,
-    headers: Vec<(RecordTemplate, RecordTemplate)>,
 }
 
 impl ProducerWorker {
@@ -504,42 +499,6 @@ impl ProducerWorker {
     }
 }
 
-impl RecordTemplates {
-    fn parse(plan: &ProducerPlan) -> Result<RecordTemplates, Failure> {
-        let headers = plan.headers.iter();
-        Ok(RecordTemplates {
-            key: plan.key.as_deref().map(parse_template).transpose()?,
-            value: plan.value.as_deref().map(parse_template).transpose()?,
-            headers: headers
-                .map(|(key, value)| Ok((parse_template(key)?, parse_template(value)?)))
-                .collect::<Result<_, Failure>>()?,
-        })
-    }
-
-    fn record(
-        &self,
-        plan: &ProducerPlan,
-        random: &mut SmallRng,
-        number: u64,
-        now: Time,
-    ) -> ProducerRecord {
-        let mut text =
-            |template: &RecordTemplate| template.render(random, number, now).into_bytes();
-        ProducerRecord {
-            topic: plan.topic.clone(),
-            partition: fixed_partition(&plan.settings),
-            key: self.key.as_ref().map(&mut text),
-            value: self.value.as_ref().map(&mut text),
-            headers: self
-                .headers
-                .iter()
-                .map(|(key, value)| (text(key), Some(text(value))))
-                .collect(),
-            timestamp_ms: None,
-        }
-    }
-}
-
 fn prepare(preparer: &RecordPreparer, sent: ProducerRecord) -> Result<ProducerRecord, Failure> {
     let mut record = FileRecord {
         key: sent.key,
@@ -588,16 +547,6 @@ fn as_template(bytes: &[u8]) -> Option<String> {
 /// Derives a different random seed for each producer.
 fn seed(now: Time, number: u64) -> u64 {
     number ^ now.0.unsigned_abs()
-}
-
-fn parse_template(text: &str) -> Result<RecordTemplate, Failure> {
-    RecordTemplate::parse(text).map_err(|error| {
-        Failure::new(
-            "BAD_TEMPLATE",
-            error.to_string(),
-            "Correct the placeholder. Literal braces need no escaping.",
-        )
-    })
 }
 
 #[cfg(test)]
