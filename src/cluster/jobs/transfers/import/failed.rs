@@ -4,7 +4,8 @@ use klar_files::import::AlreadySent;
 use klar_model::amounts::pluralize;
 use klar_model::{FailedWrites, Failure};
 
-use super::RunningImport;
+use super::reading::FILE_CHANGED;
+use super::{ImportStopReason, RunningImport};
 use crate::clients::counting_writer::with_write_report;
 use crate::link::TransferResult;
 
@@ -30,8 +31,18 @@ impl RunningImport {
                 AlreadySent::option(&writes.already_sent)
             ),
         };
+
+        // In the changed file, other records may have the positions of the delivered ones.
+        let file = match &self.stop_reason {
+            Some(ImportStopReason::Failed(failure))
+                if failure.name == FILE_CHANGED && sent.as_prefix() != Some(0) =>
+            {
+                "the file as it was before the change,"
+            }
+            _ => "the file",
+        };
         format!(
-            "{} To resume: import the file {again}{}",
+            "{} To resume: import {file} {again}{}",
             writes.counts.sentence(Some(&self.plan.topic)),
             writes.counts.repeats_clause()
         )

@@ -1,18 +1,18 @@
 //! Reads the file of an import on other threads: to detect its format, and to check it. Only a large file is read
 //! again to send it.
 
-use std::path::Path;
-use std::time::SystemTime;
-
 use klar_files::import::failures::{check_failure, reader_stopped_failure, unreadable_failure};
 use klar_files::import::{
-    FileCheck, RecordChunk, SampledFile, TopicLimits, display_name, open_chunks,
+    FileCheck, FileStamp, RecordChunk, SampledFile, TopicLimits, display_name, open_chunks,
 };
 use klar_files::{FormatSample, RecordPreparer, SchemaFieldNames, sample};
 use klar_model::{Failure, ImportPlan, STDIN_FILE_NAME};
 use tokio::sync::{mpsc, oneshot};
 
 use super::parallel::read_in_parallel;
+
+/// The name of the failure of an import whose file has changed since its check.
+pub(super) const FILE_CHANGED: &str = "FILE_CHANGED";
 
 /// How many chunks the reader thread reads ahead.
 const CHUNKS_AHEAD: usize = 4;
@@ -75,14 +75,6 @@ pub(super) struct ImportFile<'a> {
     kept: Option<Vec<RecordChunk>>,
 }
 
-/// A file's size, and the time of its last change.
-type FileStamp = (u64, Option<SystemTime>);
-
-fn stamp_of(file: &Path) -> Option<FileStamp> {
-    let metadata = file.metadata().ok()?;
-    Some((metadata.len(), metadata.modified().ok()))
-}
-
 impl<'a> ImportFile<'a> {
     pub fn new(
         plan: &'a ImportPlan,
@@ -93,7 +85,7 @@ impl<'a> ImportFile<'a> {
             plan,
             limits,
             preparer,
-            stamp: stamp_of(&plan.file),
+            stamp: FileStamp::of(&plan.file),
             kept: None,
         }
     }
@@ -137,11 +129,11 @@ impl<'a> ImportFile<'a> {
         let file = self.plan.file.clone();
         let checked = self.stamp;
         self.spawn_reader(move || {
-            if stamp_of(&file) == checked {
+            if FileStamp::of(&file) == checked {
                 return Ok(());
             }
             let what = format!("{} has changed during its import", display_name(&file));
-            Err(Failure::new("NOT_IMPORTED", what, ""))
+            Err(Failure::new(FILE_CHANGED, what, ""))
         })
     }
 

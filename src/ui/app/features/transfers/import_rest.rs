@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use klar_files::import::FileStamp;
 use klar_model::{
     Command, ImportPlan, TransferDirection, TransferSnapshot, WriteRecords, WriteRequest,
 };
@@ -19,6 +20,7 @@ struct SentImport {
     request: WriteRequest,
     /// The id of the newest transfer before it.
     follows: u64,
+    file: Option<FileStamp>,
 }
 
 /// Starts an import, and keeps the request for its status line. Returns whether it was sent.
@@ -28,12 +30,17 @@ pub fn send_import(view: &mut ViewContext<'_>, request: WriteRequest) -> bool {
         .transfers
         .last()
         .map_or(0, |transfer| transfer.id);
+    let file = request.file().and_then(|plan| FileStamp::of(&plan.file));
     if view.send(Command::write(request.clone())).is_none() {
         return false;
     }
 
     let imports = &mut view.state.features.get_mut::<SentImports>().0;
-    imports.push_front(SentImport { request, follows });
+    imports.push_front(SentImport {
+        request,
+        follows,
+        file,
+    });
     imports.truncate(MAX_REMEMBERED_IMPORTS);
     true
 }
@@ -64,6 +71,11 @@ fn rest_among(
         .iter()
         .filter(|transfer| transfer.id > sent.follows && is_import_of(plan, transfer));
     if !since.map(|transfer| transfer.id).eq([stopped.id]) {
+        return None;
+    }
+
+    // In a changed file, other records may have the positions of the delivered ones.
+    if FileStamp::of(&plan.file) != sent.file {
         return None;
     }
 
@@ -122,6 +134,7 @@ mod tests {
         let imports = VecDeque::from([SentImport {
             request,
             follows: 1,
+            file: None,
         }]);
         let transfers = [1, 2, 3].map(stopped);
 
@@ -135,5 +148,30 @@ mod tests {
         );
         assert_eq!(rest_among(&imports, &transfers[..2], &transfers[0]), None);
         assert_eq!(rest_among(&imports, &transfers, &transfers[1]), None);
+    }
+
+    #[test]
+    fn an_import_is_not_continued_after_its_file_has_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("cars.csv");
+        std::fs::write(&file, "plate\nA\nB\n").unwrap();
+        let plan = ImportPlan {
+            topic: "cars".into(),
+            file: file.clone(),
+            ..ImportPlan::default()
+        };
+        let imports = VecDeque::from([SentImport {
+            request: plan.into(),
+            follows: 1,
+            file: FileStamp::of(&file),
+        }]);
+        let transfers = [TransferSnapshot {
+            file: file.display().to_string(),
+            ..stopped(2)
+        }];
+        assert!(rest_among(&imports, &transfers, &transfers[0]).is_some());
+
+        std::fs::write(&file, "plate\nB\n").unwrap();
+        assert_eq!(rest_among(&imports, &transfers, &transfers[0]), None);
     }
 }
