@@ -185,7 +185,7 @@ impl ListedEvents {
 
 /// An explicit subject or text also finds events about internal topics.
 pub fn finds_internal_events(filter: &EventFilter) -> bool {
-    filter.about.is_some() || !filter.text.is_empty()
+    filter.about.is_some() || !filter.text.trim().is_empty()
 }
 
 /// What a healthy cluster does all day would crowd out the records.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use klar_decode::compare_numbers;
 use klar_model::{BrowseRow, FieldTree, FieldValue, RecordPart};
+use klar_protocol::records::NO_TIMESTAMP;
 use klar_query::dead_letters::failure_text;
 
 use crate::components::record_table::envelope::{event_header, shown_field};
@@ -79,7 +80,7 @@ impl SortKey<'_> {
 
 fn sort_key<'a>(row: &'a BrowseRow, column: &RecordColumn) -> Option<SortKey<'a>> {
     Some(match column {
-        RecordColumn::Time if row.timestamp_ms == -1 => return None,
+        RecordColumn::Time if row.timestamp_ms == NO_TIMESTAMP => return None,
         RecordColumn::Time => SortKey::Pair(row.timestamp_ms, row.offset.0),
         RecordColumn::Offset => SortKey::Pair(row.partition.0.into(), row.offset.0),
         RecordColumn::FailedWith => text_key(failure_text(row)?),
