@@ -278,8 +278,9 @@ fn write_record(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlE
     let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let command = arguments.record_command(record.clone());
     let mut done = new_topic::write(dir, command, &interrupted, missing.as_ref())?;
-    done.write_notes
+    done.time_warnings
         .drain(..)
+        .chain(done.retention_note.take())
         .for_each(|note| print_note(&note));
     following::print_formats(&preparer, leading);
     following::print_time_notes(&preparer, &record);
@@ -370,7 +371,7 @@ fn import(dir: &Path, file: &Path, arguments: &mut ProduceArguments) -> Result<(
     }
     let done = transfer::await_outcome(dir, &arguments.command(plan))?;
     print_success(&done)?;
-    done.write_notes.iter().for_each(|note| print_note(note));
+    done.time_warnings.iter().for_each(|note| print_note(note));
     // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
     // after the records.
     for note in &sample.notes {

@@ -171,7 +171,7 @@ impl WriteQueue {
     pub fn add_creation_note(&mut self, finished: &mut CommandResult) {
         let note = self.creation_notes.remove(&finished.id);
         if let Ok(done) = &mut finished.result {
-            done.write_notes.extend(note);
+            done.retention_note = note;
         }
     }
 
@@ -364,7 +364,7 @@ fn dry_run(request: WriteRequest, preparer: &RecordPreparer) -> Result<CommandSu
     };
     Ok(CommandSuccess {
         sentence: format!("{records} would be written to {topic}."),
-        write_notes: notes.counted(),
+        time_warnings: notes.counted(),
         ..CommandSuccess::default()
     })
 }

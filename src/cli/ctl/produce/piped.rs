@@ -100,7 +100,7 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
         arguments,
         has_begun: false,
         avro_json: PipedAvroJson::default(),
-        has_printed_notes: false,
+        has_warned: false,
         interrupted: &interrupted,
         lines: 0,
         already_sent,
@@ -240,8 +240,8 @@ struct PipedLineSender<'a> {
     /// Whether the first record has arrived.
     has_begun: bool,
     avro_json: PipedAvroJson,
-    /// Only the first batch with notes prints them, because a pipe may never end.
-    has_printed_notes: bool,
+    /// Only the first batch with time warnings prints them, because a pipe may never end.
+    has_warned: bool,
     interrupted: &'a AtomicBool,
     /// The lines that have been written, with the empty ones between them.
     lines: u64,
@@ -386,10 +386,11 @@ impl PipedLineSender<'_> {
         let lost = |error: CtlError, name: &str| Failure::new(name, error.to_string(), "");
         let (mut failure, writes) = match transfer::write(self.dir, command, self.interrupted) {
             Ok(done) => {
-                if !self.has_printed_notes {
-                    self.has_printed_notes = !done.write_notes.is_empty();
-                    done.write_notes.iter().for_each(|note| print_note(note));
+                if !self.has_warned {
+                    self.has_warned = !done.time_warnings.is_empty();
+                    done.time_warnings.iter().for_each(|note| print_note(note));
                 }
+                done.retention_note.iter().for_each(|note| print_note(note));
                 self.counts += *done.writes.unwrap_or_default();
                 return Ok(());
             }

@@ -86,6 +86,13 @@ pub async fn import(
     result
 }
 
+/// What the check has found for the result of a complete import.
+struct ImportNotes {
+    in_sentence: Option<String>,
+    time_warnings: Vec<String>,
+    retention: Option<String>,
+}
+
 async fn check_and_write(
     context: &JobContext,
     request: &WriteRequest,
@@ -101,18 +108,15 @@ async fn check_and_write(
         let mut file = ImportFile::new(&plan, &limits, &preparer);
         let max_kept_bytes = if request.dry_run { 0 } else { MAX_KEPT_BYTES };
         let on_progress = |bytes| reporter.update(check_progress(bytes, file_bytes));
-        let mut checked = file.check(max_kept_bytes, on_progress).await?;
+        let checked = file.check(max_kept_bytes, on_progress).await?;
         if request.dry_run {
             let forecast = forecast(context, &plan, &limits, checked).await?;
             return Ok(ControlFlow::Break(forecast));
         }
 
         let mut retention_note = prepare_topic(context, request, &limits, &checked).await?;
-        let mut write_notes = std::mem::take(&mut checked.time_warnings);
-        if is_piped_batch(plan_of(request)) {
-            // `klar ctl` replaces the batches' sentences with a summary, which would drop the note.
-            write_notes.extend(retention_note.take());
-        }
+        // `klar ctl` replaces the sentences of piped batches with a summary, which would drop the note.
+        let piped_note = retention_note.take_if(|_| is_piped_batch(plan_of(request)));
         let chunks = file.into_checked_chunks()?;
         let driver = context.driver().await?.in_cluster_time();
         let driver = driver.with_user(request.user.clone());
@@ -120,8 +124,12 @@ async fn check_and_write(
         let mut import = RunningImport::new(plan, &limits, request, &driver, file_bytes, seed)?;
         import.checked_records = checked.records;
         import.producer.set_key_hash(preparer.hash());
-        let note = checked.timestamp_warning(&limits).or(retention_note);
-        let ready = (import, driver, chunks, limits, note, write_notes);
+        let notes = ImportNotes {
+            in_sentence: checked.timestamp_warning(&limits).or(retention_note),
+            time_warnings: checked.time_warnings,
+            retention: piped_note,
+        };
+        let ready = (import, driver, chunks, limits, notes);
         Ok::<_, Failure>(ControlFlow::Continue(ready))
     };
     let opened = tokio::select! {
@@ -132,15 +140,15 @@ async fn check_and_write(
         }
         opened = opened => opened,
     };
-    let (mut import, driver, chunks, limits, timestamp_note, write_notes) = match opened {
+    let (mut import, driver, chunks, limits, notes) = match opened {
         Ok(ControlFlow::Continue(ready)) => ready,
         Ok(ControlFlow::Break(forecast)) => return TransferResult::Complete(forecast),
         Err(failure) => return TransferResult::Failed(failure),
     };
 
     import.run(driver, chunks, reporter, cancelled).await;
-    if let Some(ImportStopReason::EndOfFile(notes)) = &mut import.stop_reason {
-        notes.extend(timestamp_note);
+    if let Some(ImportStopReason::EndOfFile(of_file)) = &mut import.stop_reason {
+        of_file.extend(notes.in_sentence);
     }
     *writes = import.writes();
     let mut result = match &request.transaction {
@@ -148,7 +156,8 @@ async fn check_and_write(
         None => import.into_result(writes),
     };
     if let TransferResult::Complete(done) = &mut result {
-        done.write_notes = write_notes;
+        done.time_warnings = notes.time_warnings;
+        done.retention_note = notes.retention;
     } else if let TransferResult::Failed(failure) = &mut result
         && limits.is_created_by_write()
         && let Ok(later) = context.snapshot().await
@@ -255,7 +264,7 @@ async fn forecast(
     }
     Ok(CommandSuccess {
         sentence: checked.forecast(plan, limits).join(" "),
-        write_notes: checked.time_warnings,
+        time_warnings: checked.time_warnings,
         ..CommandSuccess::default()
     })
 }

@@ -359,9 +359,13 @@ impl RunningTransfers {
             snapshot.already_sent.clone_from(&writes.already_sent);
         }
         snapshot.outcome = match &result {
-            Ok(done) => [std::slice::from_ref(&done.sentence), &done.write_notes[..]]
-                .concat()
-                .join(" "),
+            Ok(done) => [
+                std::slice::from_ref(&done.sentence),
+                &done.time_warnings,
+                done.retention_note.as_slice(),
+            ]
+            .concat()
+            .join(" "),
             Err(failure) => failure.sentence(),
         };
         if has_file && !is_dry_run {

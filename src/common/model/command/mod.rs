@@ -541,10 +541,12 @@ pub struct CommandSuccess {
     /// What an export has left out. The sentence says it too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<super::ReadOmission>,
-    /// What the sentence of a write leaves out: warnings about its times, and the retention of a topic that it created.
-    #[serde(rename = "time_warnings")]
+    /// Warnings about the times of a write's records. The sentence leaves them out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub write_notes: Vec<String>,
+    pub time_warnings: Vec<String>,
+    /// The retention of a topic that the write has created, unless the sentence says it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_note: Option<String>,
     /// What became of the records of a command that writes some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes: Option<Box<super::WriteCounts>>,
