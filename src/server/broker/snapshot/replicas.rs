@@ -87,8 +87,7 @@ pub(super) fn snapshot_partition(
     }
 }
 
-/// Whether `shown` has the present state of the log and of its followers. The rest comes from the metadata, whose
-/// changes mark their topics.
+/// Whether `shown` has the present state of the log and of its followers.
 pub(super) fn is_partition_current(
     (now, wall_time): (Time, WallTime),
     me: BrokerId,
@@ -99,32 +98,105 @@ pub(super) fn is_partition_current(
         return shown.replica(me).is_none();
     };
 
-    let is_replica_current = |replica: &ReplicaSnapshot| match &partition.role {
-        _ if replica.broker == me => {
-            replica.synced == Some(log.recovery_point())
-                && replica.leader_appends == partition.leader_appends
+    // There is no `..`, so that a new field does not compile until it is compared, or has its reason not to be.
+    let PartitionSnapshot {
+        replicas,
+        log_start,
+        high_watermark,
+        last_stable,
+        bytes_out,
+        segments,
+        producers,
+        cleaning,
+        trouble,
+        // These never change.
+        index: _,
+        reported: _,
+        // A change of the metadata marks the topic, and so does the controller's response to a leader.
+        leader: _,
+        leader_epoch: _,
+        partition_epoch: _,
+        isr: _,
+        elr: _,
+        adding: _,
+        removing: _,
+        recovering: _,
+        epochs: _,
+        // These change only with the segments or the producers.
+        log_end: _,
+        bytes: _,
+        records_in: _,
+        bytes_in: _,
+        max_timestamp_ms: _,
+        open_transactions: _,
+        may_have_markers: _,
+        // The indexer and the sampler mark the topic.
+        gaps: _,
+        dead_letters: _,
+    } = shown;
+
+    let is_replica_current = |replica: &ReplicaSnapshot| {
+        if replica.broker == me {
+            is_own_replica_current(partition, log, replica)
+        } else {
+            is_other_replica_current(now, partition, replica)
         }
-        PartitionRole::Leader(leader) => {
-            let follower = ReplicaSnapshot {
-                in_sync: leader.isr().any(|id| id == replica.broker),
-                ..snapshot_follower(now, replica.broker, leader)
-            };
-            follower == *replica
-        }
-        _ => true,
     };
-    let segments = log.segment_states().map(snapshot_segment_state);
-    let is_sound = shown.trouble.is_none() && log.problem_description().is_none();
+    let present_segments = log.segment_states().map(snapshot_segment_state);
+    let is_sound = trouble.is_none() && log.problem_description().is_none();
 
     is_sound
-        && shown.log_start == log.log_start()
-        && shown.high_watermark == partition.high_watermark
-        && shown.last_stable == partition.last_stable()
-        && shown.bytes_out == partition.counters.bytes_out
-        && shown.producers as usize == log.producer_count()
-        && shown.cleaning == partition.snapshot_cleaning(wall_time)
-        && segments.eq(shown.segments.iter().cloned())
-        && shown.replicas.iter().all(is_replica_current)
+        && *log_start == log.log_start()
+        && *high_watermark == partition.high_watermark
+        && *last_stable == partition.last_stable()
+        && *bytes_out == partition.counters.bytes_out
+        && *producers as usize == log.producer_count()
+        && *cleaning == partition.snapshot_cleaning(wall_time)
+        && present_segments.eq(segments.iter().cloned())
+        && replicas.iter().all(is_replica_current)
+}
+
+fn is_own_replica_current(partition: &HostedPartition, log: &Log, shown: &ReplicaSnapshot) -> bool {
+    let ReplicaSnapshot {
+        synced,
+        leader_appends,
+        // These change only with a field of the partition.
+        log_start: _,
+        log_end: _,
+        high_watermark: _,
+        leader_epoch: _,
+        epochs: _,
+        in_sync: _,
+        in_maximal_isr: _,
+        state: _,
+        log_problem: _,
+        // These never change in a broker's report of itself.
+        broker: _,
+        from_files: _,
+        size: _,
+        caught_up_ms: _,
+        leaves_isr_ms: _,
+        is_stale_leader: _,
+    } = shown;
+
+    *synced == Some(log.recovery_point()) && *leader_appends == partition.leader_appends
+}
+
+fn is_other_replica_current(
+    now: Time,
+    partition: &HostedPartition,
+    shown: &ReplicaSnapshot,
+) -> bool {
+    // Only a leader knows more of the others than the metadata says.
+    let PartitionRole::Leader(leader) = &partition.role else {
+        return true;
+    };
+
+    let follower = ReplicaSnapshot {
+        in_sync: leader.isr().any(|id| id == shown.broker),
+        ..snapshot_follower(now, shown.broker, leader)
+    };
+    follower == *shown
 }
 
 fn snapshot_open_transaction(open: klar_storage::OpenLogTransaction) -> OpenTransaction {
@@ -155,17 +227,19 @@ fn snapshot_replicas(
     image: &PartitionImage,
     isr: &[BrokerId],
 ) -> Vec<ReplicaSnapshot> {
-    let leader = match &partition.role {
-        PartitionRole::Leader(leader) => Some(leader),
-        _ => None,
+    let snapshot_replica = |broker: BrokerId| {
+        if broker == me {
+            return snapshot_own_replica(broker, partition, image);
+        }
+        match &partition.role {
+            PartitionRole::Leader(leader) => snapshot_follower(now, broker, leader),
+            _ => ReplicaSnapshot::unknown(broker),
+        }
     };
+
     let replicas = image.replicas.iter().map(|&broker| ReplicaSnapshot {
         in_sync: isr.contains(&broker),
-        ..match leader {
-            _ if broker == me => snapshot_own_replica(broker, partition, image),
-            Some(leader) => snapshot_follower(now, broker, leader),
-            None => ReplicaSnapshot::unknown(broker),
-        }
+        ..snapshot_replica(broker)
     });
     replicas.collect()
 }
