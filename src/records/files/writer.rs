@@ -137,22 +137,22 @@ impl RecordWriter {
     /// Writes a record with its decoded key and value.
     pub fn write_decoded(
         &mut self,
-        record: FileRecord,
+        record: &FileRecord,
         offset: Offset,
-        parts: [DecodedPayload; 2],
+        parts: &[DecodedPayload; 2],
         to: &mut Vec<u8>,
     ) {
         let Some(fields) = self.fields.as_mut().filter(|_| !self.has_begun) else {
-            return self.put(&record, offset, &parts, to);
+            return self.put(record, offset, parts, to);
         };
         self.held_bytes += record.bytes();
-        for (columns, part) in fields.iter_mut().zip(&parts) {
+        for (columns, part) in fields.iter_mut().zip(parts) {
             if let DecodedPayload::Json(DecodedJson { json, .. }) = part {
                 columns.extend(json);
                 self.held_bytes += json.len();
             }
         }
-        self.held.push((record, offset, parts));
+        self.held.push((record.clone(), offset, parts.clone()));
         if self.held.len() >= MAX_HELD_RECORDS || self.held_bytes >= MAX_HELD_BYTES {
             self.write_held(to);
         }
@@ -343,9 +343,7 @@ impl RecordWriter {
             }
             match cell.as_ref() {
                 "" => {}
-                cell if self.needs_quotes(cell) => {
-                    append(to, ["\"", &cell.replace('"', "\"\""), "\""]);
-                }
+                cell if self.needs_quotes(cell) => append_quoted(to, cell),
                 cell => append(to, [cell]),
             }
         }
@@ -373,6 +371,20 @@ fn append<const N: usize>(to: &mut Vec<u8>, pieces: [&str; N]) {
     for piece in pieces {
         to.extend_from_slice(piece.as_bytes());
     }
+}
+
+/// Appends a cell between quotes, with its own quotes doubled.
+fn append_quoted(to: &mut Vec<u8>, cell: &str) {
+    // JSON has a quote every few bytes, so searching for them is slow. The cell is written over a run of quotes instead,
+    // of which one is skipped wherever it is needed.
+    let mut end = to.len() + 1;
+    to.resize(end + 2 * cell.len() + 1, b'"');
+    let room = to.as_mut_slice();
+    for byte in cell.bytes() {
+        room[end] = byte;
+        end += 1 + usize::from(byte == b'"');
+    }
+    to.truncate(end + 1);
 }
 
 fn append_json(to: &mut Vec<u8>, value: &(impl Serialize + ?Sized)) {

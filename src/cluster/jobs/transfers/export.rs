@@ -2,15 +2,16 @@
 //!
 //! The file gets its final name only when it is complete; a failed or cancelled export leaves nothing behind.
 
+mod formatting;
+
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-use klar_base::ids::Offset;
 use klar_decode::{
     FilterKind, RecordDecoder, RecordFilter, RecordInput, SchemaLookup, SearchScope, TopicSample,
     check_schema_file,
 };
-use klar_files::{DecodedPayload, FileRecord, RecordWriter};
+use klar_files::{DecodedPayload, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
     CommandSuccess, ExportPlan, ExportRequest, Failure, FieldTreeLimit, FileFormat, FormatChoice,
@@ -19,6 +20,7 @@ use klar_model::{
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
+use self::formatting::{ExportBatch, start_formatter};
 use super::follow::FollowedTopic;
 use super::selected_records::SelectedRecords;
 use super::{CancelSignal, ProgressReporter, cancelled_failure};
@@ -30,8 +32,6 @@ use crate::jobs::JobContext;
 use crate::link::{ExportOutput, TransferProgress, TransferResult};
 
 pub const CLIENT_ID: &str = "klar-export";
-/// Bytes written at a time.
-const WRITE_BYTES: usize = 512 * 1024;
 
 /// The destination of an export.
 pub enum ExportSink {
@@ -85,21 +85,26 @@ async fn write_file(
     let failed = |error: io::Error| export_failure(plan, &error);
     let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
     let mut file = AtomicFile::create(&plan.file, plan.replace).map_err(failed)?;
-    let mut export =
-        RunningExport::open(context, request, RecordWriter::for_name(&name), reporter).await?;
-    let (mut text, mut has_more) = (Vec::new(), true);
-    while has_more {
-        has_more = export
-            .next_text(context, request, &mut text, reporter)
-            .await?;
-        if let Some(failure) = export.inexact_line {
-            return Err(failure);
+    let writer = open_writer(request, RecordWriter::for_name(&name));
+    let mut export = RunningExport::open(context, request, writer.format(), reporter).await?;
+
+    let (batches, mut output) = start_formatter(writer, &plan.topic);
+    let write = async {
+        while let Some(formatted) = output.next().await? {
+            if let Some(failure) = formatted.inexact_line {
+                return Err(failure);
+            }
+            file.write_all(&formatted.text).map_err(failed)?;
         }
-        file.write_all(&text).map_err(failed)?;
-        text.clear();
-    }
+        Ok::<(), Failure>(())
+    };
+    export
+        .read_while(context, request, reporter, batches, write)
+        .await?;
+
     file.finish().map_err(failed)?;
-    Ok(export.success_result(plan, &format!("written to {}", plan.file.display())))
+    let what = format!("written to {}", plan.file.display());
+    Ok(export.success_result(plan, &what, None))
 }
 
 async fn stream_to_client(
@@ -109,27 +114,31 @@ async fn stream_to_client(
     reporter: &mut ProgressReporter<'_>,
 ) -> Result<CommandSuccess, Failure> {
     let streamed = async {
-        let mut export =
-            RunningExport::open(context, request, (FileFormat::JsonLines, ','), reporter).await?;
-        let (mut text, mut has_more) = (Vec::new(), true);
-        while has_more {
-            has_more = export
-                .next_text(context, request, &mut text, reporter)
-                .await?;
+        let writer = open_writer(request, (FileFormat::JsonLines, ','));
+        let mut export = RunningExport::open(context, request, writer.format(), reporter).await?;
 
-            // A disconnect in the meantime is detected below.
-            if !text.is_empty() {
-                let _ = client
-                    .send(ExportOutput::Text(std::mem::take(&mut text)))
-                    .await;
-            }
-            // After the last record, the result reports the omissions.
-            if has_more {
-                for omission in export.take_new_omissions() {
+        let (batches, mut output) = start_formatter(writer, &request.plan.topic);
+        // It fails a file, but not printed lines, which released scripts read.
+        let mut inexact_line: Option<Failure> = None;
+        let write = async {
+            while let Some(formatted) = output.next().await? {
+                if formatted.inexact_line.is_some() {
+                    inexact_line = formatted.inexact_line;
+                }
+
+                // A disconnect in the meantime is detected below.
+                if !formatted.text.is_empty() {
+                    let _ = client.send(ExportOutput::Text(formatted.text)).await;
+                }
+                for omission in formatted.batch.left_out {
                     let _ = client.send(ExportOutput::LeftOut(omission)).await;
                 }
             }
-        }
+            Ok::<(), Failure>(())
+        };
+        export
+            .read_while(context, request, reporter, batches, write)
+            .await?;
 
         let is_filtered =
             export.filter_kind != FilterKind::Everything || !request.plan.filter.is_empty();
@@ -138,7 +147,7 @@ async fn stream_to_client(
         } else {
             "read"
         };
-        Ok(export.success_result(&request.plan, verb))
+        Ok(export.success_result(&request.plan, verb, inexact_line))
     };
     tokio::select! {
         biased;
@@ -150,11 +159,22 @@ async fn stream_to_client(
     }
 }
 
+/// The format and separator apply unless the plan has its own.
+fn open_writer(request: &ExportRequest, (format, separator): (FileFormat, char)) -> RecordWriter {
+    let format = request.plan.format.unwrap_or(format);
+    let separator = request.plan.separator.unwrap_or(separator);
+    if request.decoding.decode {
+        RecordWriter::decoded(format, separator)
+    } else {
+        RecordWriter::new(format, separator)
+    }
+}
+
 struct RunningExport {
     selected: SelectedRecords,
     followed: Option<FollowedTopic>,
     has_reported: bool,
-    writer: RecordWriter,
+    format: FileFormat,
     /// `None` writes the stored bytes.
     decoder: Option<TopicDecoder>,
     filter_kind: FilterKind,
@@ -162,16 +182,14 @@ struct RunningExport {
     /// Records that were written with the bytes of their key or value.
     undecodable: u64,
     notes: FormatNotes,
-    /// The first line that an import would change. It fails a file, but not printed lines, which released scripts read.
-    inexact_line: Option<Failure>,
 }
 
 impl RunningExport {
-    /// Resolves the range to offsets and starts reading. The format and separator apply unless the plan has its own.
+    /// Resolves the range to offsets and starts reading.
     async fn open(
         context: &JobContext,
         request: &ExportRequest,
-        (format, separator): (FileFormat, char),
+        format: FileFormat,
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<RunningExport, Failure> {
         let (plan, decoding) = (&request.plan, &request.decoding);
@@ -187,34 +205,66 @@ impl RunningExport {
             None
         };
 
-        let new_writer = if decoding.decode {
-            RecordWriter::decoded
-        } else {
-            RecordWriter::new
-        };
         Ok(RunningExport {
             selected,
             followed,
             has_reported: false,
-            writer: new_writer(
-                plan.format.unwrap_or(format),
-                plan.separator.unwrap_or(separator),
-            ),
+            format,
             decoder: decoding.decode.then_some(for_output),
             filter_kind,
             records: 0,
             undecodable: 0,
             notes,
-            inexact_line: None,
         })
     }
 
-    /// Appends the text of the next records. After the last record, it appends the file's trailer and returns false.
-    async fn next_text(
+    /// Sends all batches to the formatter, while `write` takes their text.
+    async fn read_while(
         &mut self,
         context: &JobContext,
         request: &ExportRequest,
-        text: &mut Vec<u8>,
+        reporter: &mut ProgressReporter<'_>,
+        batches: mpsc::Sender<ExportBatch>,
+        write: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(), Failure> {
+        // A failed write ends the read at once. After a failed read, the records before the failure are still written.
+        let read = async move {
+            let read = self.send_batches(context, request, reporter, batches).await;
+            Ok::<_, Failure>(read)
+        };
+        let (read, ()) = tokio::try_join!(read, write)?;
+        read
+    }
+
+    async fn send_batches(
+        &mut self,
+        context: &JobContext,
+        request: &ExportRequest,
+        reporter: &mut ProgressReporter<'_>,
+        batches: mpsc::Sender<ExportBatch>,
+    ) -> Result<(), Failure> {
+        loop {
+            let mut batch = ExportBatch::default();
+            let has_more = self.fill(context, request, &mut batch, reporter).await?;
+            batch.is_last = !has_more;
+            // After the last record, the result reports the omissions.
+            if has_more {
+                batch.left_out = self.take_new_omissions();
+            }
+
+            // If the formatter has ended, its output says why.
+            if batches.send(batch).await.is_err() || !has_more {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Adds the next records to the batch. Returns false after the last record.
+    async fn fill(
+        &mut self,
+        context: &JobContext,
+        request: &ExportRequest,
+        batch: &mut ExportBatch,
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<bool, Failure> {
         let progress = self.selected.source.progress(self.records);
@@ -242,16 +292,16 @@ impl RunningExport {
             } else {
                 self.selected.check_complete(topic, &request.decoding)?;
             }
-            self.writer.finish(text);
             return Ok(false);
         }
-        while text.len() < WRITE_BYTES
+
+        while !batch.is_full()
             && self.records < limit
             && let Some((offset, record)) = self.selected.next_ready()
         {
             self.records += 1;
             let Some(decoder) = &mut self.decoder else {
-                self.writer.write(&record, offset, text);
+                batch.push(record, offset, None);
                 continue;
             };
             // A followed topic may have had too few records at the start.
@@ -261,7 +311,7 @@ impl RunningExport {
                     .add(record.key.as_deref(), record.value.as_deref());
             }
             let input = record_input(offset, &record);
-            let format = self.writer.format();
+            let format = self.format;
             let decode = |decoder: &mut RecordDecoder| {
                 Ok([
                     DecodedPayload::new(decoder, &input, RecordPart::Key, format)?,
@@ -272,12 +322,7 @@ impl RunningExport {
             self.notes.add(decoder, &input, &parts).await?;
             let is_undecodable = |part: &_| matches!(part, DecodedPayload::Undecodable(_));
             self.undecodable += u64::from(parts.iter().any(is_undecodable));
-            if self.inexact_line.is_none()
-                && let Err(why) = self.writer.check_exact(&record, &parts[1])
-            {
-                self.inexact_line = Some(inexact_failure(&request.plan, &record, offset, &why));
-            }
-            self.writer.write_decoded(record, offset, parts, text);
+            batch.push(record, offset, Some(parts));
         }
         Ok(true)
     }
@@ -290,7 +335,12 @@ impl RunningExport {
         }
     }
 
-    fn success_result(&self, plan: &ExportPlan, what: &str) -> CommandSuccess {
+    fn success_result(
+        &self,
+        plan: &ExportPlan,
+        what: &str,
+        inexact_line: Option<Failure>,
+    ) -> CommandSuccess {
         let records = pluralize(self.records, "record");
         let mut sentences = vec![format!("{records} of {} {what}.", plan.topic)];
         if self.undecodable > 0 {
@@ -300,7 +350,7 @@ impl RunningExport {
             ));
         }
         sentences.extend(self.notes.sentences());
-        if let Some(failure) = &self.inexact_line {
+        if let Some(failure) = inexact_line {
             sentences.push(format!(
                 "{}; JSON lines (--format jsonl) keep the bytes.",
                 failure.what
@@ -456,17 +506,6 @@ async fn open_decoders(
         }
     }
     Ok(decoders)
-}
-
-fn inexact_failure(plan: &ExportPlan, record: &FileRecord, offset: Offset, why: &str) -> Failure {
-    let (topic, partition) = (&plan.topic, record.partition.unwrap_or_default());
-    Failure::new(
-        "INEXACT_EXPORT",
-        format!(
-            "{topic}-{partition}, offset {offset}: a plain line would be imported as other bytes, because {why}"
-        ),
-        "Export as JSON lines (--format jsonl) or as a table, or without decoding",
-    )
 }
 
 /// A wrong file or message fails the export, because it would make every record undecodable.

@@ -86,7 +86,7 @@ fn export(name: &str, decoder: &mut RecordDecoder, records: &[FileRecord]) -> (S
     for record in records {
         let parts = decode(decoder, record, format);
         refused += u64::from(writer.check_exact(record, &parts[1]).is_err());
-        writer.write_decoded(record.clone(), Offset(0), parts, &mut file);
+        writer.write_decoded(record, Offset(0), &parts, &mut file);
     }
     writer.finish(&mut file);
     (String::from_utf8(file).unwrap(), refused)

@@ -103,7 +103,7 @@ fn json_lines(topic: &str, rows: &[Arc<BrowseRow>]) -> Option<String> {
             DecodedPayload::new(&mut decoder, &input, part, FileFormat::JsonLines)
                 .unwrap_or(DecodedPayload::Bytes)
         });
-        writer.write_decoded(record, row.offset, parts, &mut lines);
+        writer.write_decoded(&record, row.offset, &parts, &mut lines);
     }
 
     writer.finish(&mut lines);
