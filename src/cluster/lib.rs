@@ -219,6 +219,7 @@ pub struct Cluster {
     pub link: ClusterLink,
     thread: ClusterThread,
     time_limit: Duration,
+    samples: embedded::WriteSampleCache,
 }
 
 /// The cluster's thread. Dropping it stops the brokers.

@@ -418,6 +418,7 @@ fn launch(
         link,
         thread: running,
         time_limit: TIME_LIMIT,
+        samples: Default::default(),
     })
 }
 

@@ -2,12 +2,14 @@
 //! describe what went wrong.
 //!
 //! They issue the same commands and read the same snapshots as the window. `error` formats failures; `records` produces
-//! and reads records; `groups` removes members; `injections` makes requests fail.
+//! and reads records; `samples` keeps topics' samples between writes; `groups` removes members; `injections` makes
+//! requests fail.
 
 mod error;
 mod groups;
 mod injections;
 mod records;
+mod samples;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use klar_model::{
 };
 use klar_protocol::ErrorCode;
 pub use records::TopicRecord;
+pub use samples::WriteSampleCache;
 use tokio::time::timeout_at;
 
 use super::blocking::wait_until;
@@ -426,8 +429,17 @@ impl Cluster {
         action: &str,
         command: Command,
     ) -> Result<CommandSuccess, ClusterError> {
+        self.run_with_deadline(self.deadline(), action, command)
+    }
+
+    fn run_with_deadline(
+        &self,
+        deadline: Option<Instant>,
+        action: &str,
+        command: Command,
+    ) -> Result<CommandSuccess, ClusterError> {
         let run = |reply| ClusterRequest::Run(command, reply);
-        match wait_until(self.deadline(), self.link.call(run)) {
+        match wait_until(deadline, self.link.call(run)) {
             Some(Some(finished)) => finished
                 .result
                 .map_err(|failure| ClusterError::new(action, failure)),

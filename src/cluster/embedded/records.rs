@@ -8,8 +8,8 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::failure_name;
 use klar_decode::{InputHeaders, RecordExpression, RecordInput};
 use klar_model::{
-    Acks, ClusterSnapshot, Command, Failure, Isolation, NamedPartition, ProduceOne,
-    ProducerSettings, TransactionSnapshot, TransactionState,
+    Acks, ClusterSnapshot, Failure, Isolation, NamedPartition, ProduceOne, ProducerSettings,
+    TransactionSnapshot, TransactionState,
 };
 use klar_protocol::ErrorCode;
 use klar_state::txn::TRANSACTION_STATE_TOPIC;
@@ -115,8 +115,7 @@ impl Cluster {
             },
             ..ProduceOne::default()
         };
-        self.run_described(&format!("write to topic {topic}"), Command::write(record))
-            .map(drop)
+        self.write_sampled(record)
     }
 
     /// Like [`Cluster::records`], with the records of aborted and open transactions.

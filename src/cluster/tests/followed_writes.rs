@@ -79,3 +79,32 @@ fn records_that_wait_for_their_topic_keep_their_order_and_can_be_cancelled() {
         ["first", "last"]
     );
 }
+
+#[test]
+fn the_library_notices_what_has_changed_since_its_last_write() {
+    let cluster = steady_cluster(1);
+    let write_as_other = |value: &str| {
+        let written = cluster.run(Command::write_raw(record("k", value)));
+        written.unwrap();
+    };
+    let is_doubted = |value: &str| {
+        let written = cluster.produce("t", "k", value);
+        written.is_err_and(|error| error.name() == "DOUBTFUL_WRITE")
+    };
+    cluster.create_topic("t", 1).unwrap();
+
+    // Another client turns a topic of text into one of JSON.
+    for _ in 0..3 {
+        cluster.produce("t", "k", "order paid").unwrap();
+    }
+    for _ in 0..32 {
+        write_as_other(r#"{"n":1}"#);
+    }
+    assert!(is_doubted("order paid"));
+
+    // The library's own record brings a new field.
+    for value in [r#"{"n":1}"#, r#"{"n":2}"#, r#"{"n":3,"m":4}"#] {
+        cluster.produce("t", "k", value).unwrap();
+    }
+    assert!(is_doubted(r#"{"n":3,"m":"4"}"#));
+}

@@ -47,6 +47,12 @@ impl JsonFieldTypes {
         }
     }
 
+    /// Whether each of the other's fields has the same type here.
+    pub fn includes(&self, other: &JsonFieldTypes) -> bool {
+        let mut fields = other.types.iter();
+        fields.all(|(path, found)| self.types.get(path) == Some(found))
+    }
+
     /// The fields in which this valid JSON has text instead of numbers, or else those that should have booleans.
     /// `chosen_text` has the fields in which the user wants text.
     pub fn quoted_in(

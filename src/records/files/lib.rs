@@ -41,6 +41,7 @@ mod names;
 mod numbers;
 mod options;
 mod piped_avro_json;
+mod plain_sample;
 mod preparer;
 mod reader;
 mod record_texts;
@@ -88,6 +89,7 @@ pub use options::{
     parse_file_format, parse_separator,
 };
 pub use piped_avro_json::PipedAvroJson;
+pub use plain_sample::PlainSample;
 pub use preparer::{RecordPreparer, RecordRefusal};
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
