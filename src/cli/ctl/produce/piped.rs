@@ -111,13 +111,9 @@ pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError>
     sender.check_interrupt()?;
 
     let counts = sender.counts;
-    // An empty input has continued nothing, so its list is still needed.
-    if sender.has_begun {
-        AlreadySent::discard(arguments.already_sent.as_deref().unwrap_or_default());
-    } else if arguments.key.is_some() {
+    if !sender.has_begun && arguments.key.is_some() {
         return Err(no_value_error());
     }
-
     let topic = &arguments.topic;
     let sentence = match counts.unacknowledged {
         0 => format!(
@@ -464,10 +460,8 @@ impl PipedLineSender<'_> {
         CtlError::Failed(failure.with_writes(counts))
     }
 
-    /// How to send the lines that are not delivered. It takes the place of the list that this run was given.
+    /// How to send the lines that are not delivered.
     fn advice(&self) -> String {
-        AlreadySent::discard(self.arguments.already_sent.as_deref().unwrap_or_default());
-
         let mut sent = self.already_sent.clone();
         sent.extend([(None, 0..self.lines)]);
 

@@ -73,12 +73,7 @@ pub async fn import(
         .clone_from(&plan_of(request).already_sent);
     let mut result = check_and_write(context, request, reporter, cancelled, &mut writes).await;
     match &mut result {
-        TransferResult::Complete(success) => {
-            success.writes = Some(Box::new(writes.counts));
-            if !request.dry_run {
-                AlreadySent::discard(&plan_of(request).already_sent);
-            }
-        }
+        TransferResult::Complete(success) => success.writes = Some(Box::new(writes.counts)),
         TransferResult::Cancelled(failure) | TransferResult::Failed(failure) => {
             failure.writes = Some(Box::new(writes));
         }

@@ -19,8 +19,6 @@ const MAX_INLINE_BYTES: usize = 500;
 /// The spans of a run are limited by a producer's buffer and by the import's tally, so klar writes far less.
 const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 
-const FILE_PREFIX: &str = "klar-already-sent-";
-
 /// What the numbers of a span count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SpanUnit {
@@ -119,7 +117,7 @@ impl AlreadySent {
         }
     }
 
-    /// The text for [`AlreadySent::parse`]. A long one is stored in a temporary file, until [`AlreadySent::discard`].
+    /// The text for [`AlreadySent::parse`]. A long one is stored in a temporary file, which stays for the user.
     pub fn store(&self) -> String {
         let spans = self.spans.iter().map(|(partition, span)| match partition {
             Some(partition) => format!("{partition}:{}-{}", span.start, span.end),
@@ -132,20 +130,6 @@ impl AlreadySent {
 
         // A full disk may be what has stopped the write, and a long text is better than none.
         write(&text).map_or(text, |path| format!("@{}", path.display()))
-    }
-
-    /// Deletes the file that [`AlreadySent::store`] has made for this text. Call it when a continuation has ended, or has
-    /// stored a newer list. A user's own file stays.
-    pub fn discard(text: &str) {
-        let Some(path) = AlreadySent::file_of(text) else {
-            return;
-        };
-
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with(FILE_PREFIX) && path.parent() == Some(std::env::temp_dir().as_path()) {
-            // The write has its outcome, whatever becomes of the file.
-            let _ = std::fs::remove_file(path);
-        }
     }
 
     /// Joins the span with the last one if it begins within that or at its end.
@@ -211,7 +195,7 @@ fn read(path: &Path) -> io::Result<String> {
 }
 
 fn write(text: &str) -> io::Result<PathBuf> {
-    let mut file = tempfile::NamedTempFile::with_prefix(FILE_PREFIX)?;
+    let mut file = tempfile::NamedTempFile::with_prefix("klar-already-sent-")?;
     file.write_all(text.as_bytes())?;
     Ok(file.into_temp_path().keep()?)
 }
@@ -266,14 +250,7 @@ mod tests {
         let sent = AlreadySent::from_iter((0..5_000).map(|pair| (None, 2 * pair..2 * pair + 1)));
         let text = sent.store();
         let read = positions(&text);
+        std::fs::remove_file(AlreadySent::file_of(&text).unwrap()).unwrap();
         assert_eq!(read, sent);
-
-        let stored = AlreadySent::file_of(&text).unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        let copy = dir.path().join(stored.file_name().unwrap());
-        std::fs::copy(stored, &copy).unwrap();
-        AlreadySent::discard(&format!("@{}", copy.display()));
-        AlreadySent::discard(&text);
-        assert!(copy.exists() && !stored.exists());
     }
 }

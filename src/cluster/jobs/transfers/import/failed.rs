@@ -15,7 +15,6 @@ impl RunningImport {
         let mut sent = self.passed_over.clone();
         sent.extend(self.tally.delivered().map(|span| (None, span)));
         writes.already_sent = sent.store();
-        AlreadySent::discard(&self.plan.already_sent);
 
         let again = match sent.as_prefix() {
             Some(0) => "again".to_owned(),

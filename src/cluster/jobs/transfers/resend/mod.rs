@@ -12,7 +12,6 @@ mod warnings;
 use std::sync::Arc;
 
 use klar_base::word_lists::join_at_most;
-use klar_files::import::AlreadySent;
 use klar_model::amounts::pluralize;
 use klar_model::{CommandSuccess, Failure, FailureKind, ResendPreview, ResendRequest, WriteCounts};
 
@@ -54,9 +53,6 @@ pub async fn resend(
         }
         result = work => match result {
             Ok(preview) => {
-                if !request.dry_run {
-                    AlreadySent::discard(&request.already_sent);
-                }
                 let writes = resender.map(|resender| Box::new(resender.counts()));
                 return TransferResult::Complete(CommandSuccess { writes, ..success(request, preview) });
             }
@@ -68,9 +64,6 @@ pub async fn resend(
     if let Some(resender) = &mut resender {
         let (rest, already_sent) = resender.stop(reporter).await;
         advice = resender.advice(&rest, &already_sent);
-        if !advice.is_empty() {
-            AlreadySent::discard(&request.already_sent);
-        }
         counts = resender.counts();
         reporter
             .report(TransferUpdate::Unsent(rest, already_sent))
