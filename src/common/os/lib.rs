@@ -8,6 +8,7 @@
 
 #[cfg(feature = "window")]
 mod app_nap;
+mod file_stamp;
 #[cfg(feature = "window")]
 mod keyring;
 mod peers;
@@ -24,6 +25,7 @@ mod windows;
 
 #[cfg(feature = "window")]
 pub use app_nap::disable_app_nap;
+pub use file_stamp::FileStamp;
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
 pub use peers::AdmittedPeers;

@@ -6,7 +6,6 @@ mod already_sent;
 mod check;
 mod chunks;
 pub mod failures;
-mod file_stamp;
 mod limits;
 mod packed;
 
@@ -17,7 +16,6 @@ pub use check::{FileCheck, open_chunks, skipped_note};
 pub use chunks::{
     ChunkParser, ChunkReader, ImportSelection, PreparedChunk, ReadEnd, RecordChunk, SampledFile,
 };
-pub use file_stamp::FileStamp;
 pub use limits::{
     KEEP_FOREVER, MAX_SENT_RECORD_BYTES, RejectedRecord, TopicLimits, kept_forever_note,
 };

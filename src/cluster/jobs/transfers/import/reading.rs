@@ -3,10 +3,11 @@
 
 use klar_files::import::failures::{check_failure, reader_stopped_failure, unreadable_failure};
 use klar_files::import::{
-    FileCheck, FileStamp, RecordChunk, SampledFile, TopicLimits, display_name, open_chunks,
+    FileCheck, RecordChunk, SampledFile, TopicLimits, display_name, open_chunks,
 };
 use klar_files::{FormatSample, RecordPreparer, SchemaFieldNames, sample};
 use klar_model::{Failure, ImportPlan, STDIN_FILE_NAME};
+use klar_os::FileStamp;
 use tokio::sync::{mpsc, oneshot};
 
 use super::parallel::read_in_parallel;

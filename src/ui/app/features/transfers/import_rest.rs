@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use klar_files::import::FileStamp;
+use klar_files::import::display_name;
 use klar_model::{
-    Command, ImportPlan, TransferDirection, TransferSnapshot, WriteRecords, WriteRequest,
+    Command, Failure, ImportPlan, TransferDirection, TransferSnapshot, WriteRecords, WriteRequest,
 };
+use klar_os::FileStamp;
 
 use crate::context::ViewContext;
 
@@ -20,7 +21,7 @@ struct SentImport {
     request: WriteRequest,
     /// The id of the newest transfer before it.
     follows: u64,
-    file: Option<FileStamp>,
+    file_stamp: Option<FileStamp>,
 }
 
 /// Starts an import, and keeps the request for its status line. Returns whether it was sent.
@@ -30,7 +31,7 @@ pub fn send_import(view: &mut ViewContext<'_>, request: WriteRequest) -> bool {
         .transfers
         .last()
         .map_or(0, |transfer| transfer.id);
-    let file = request.file().and_then(|plan| FileStamp::of(&plan.file));
+    let file_stamp = request.file().and_then(|plan| FileStamp::of(&plan.file));
     if view.send(Command::write(request.clone())).is_none() {
         return false;
     }
@@ -39,14 +40,42 @@ pub fn send_import(view: &mut ViewContext<'_>, request: WriteRequest) -> bool {
     imports.push_front(SentImport {
         request,
         follows,
-        file,
+        file_stamp,
     });
     imports.truncate(MAX_REMEMBERED_IMPORTS);
     true
 }
 
-/// The request that imports what `transfer` has left.
-pub fn rest_of(view: &ViewContext<'_>, transfer: &TransferSnapshot) -> Option<WriteRequest> {
+/// What an import has left.
+#[derive(Debug, PartialEq)]
+pub struct ImportRest {
+    request: WriteRequest,
+    /// The file as it was when the import began.
+    file_stamp: Option<FileStamp>,
+}
+
+impl ImportRest {
+    pub fn send(self, view: &mut ViewContext<'_>) {
+        match self.changed_file_failure() {
+            Some(failure) => view.notices.show_failure(view.wall, &failure),
+            None => _ = send_import(view, self.request),
+        }
+    }
+
+    /// In a changed file, other records may have the positions of the delivered ones.
+    fn changed_file_failure(&self) -> Option<Failure> {
+        let file = &self.request.file()?.file;
+        if FileStamp::of(file) == self.file_stamp {
+            return None;
+        }
+
+        let what = format!("{} has changed since its import began", display_name(file));
+        let what_to_do = "Import a file that has only the missing records";
+        Some(Failure::new("FILE_CHANGED", what, what_to_do))
+    }
+}
+
+pub fn rest_of(view: &ViewContext<'_>, transfer: &TransferSnapshot) -> Option<ImportRest> {
     if transfer.already_sent.is_empty() || view.present.is_some() {
         return None;
     }
@@ -59,7 +88,7 @@ fn rest_among(
     imports: &VecDeque<SentImport>,
     transfers: &[TransferSnapshot],
     stopped: &TransferSnapshot,
-) -> Option<WriteRequest> {
+) -> Option<ImportRest> {
     let is_its_plan = |plan: &ImportPlan| is_import_of(plan, stopped);
     let sent = imports
         .iter()
@@ -74,18 +103,16 @@ fn rest_among(
         return None;
     }
 
-    // In a changed file, other records may have the positions of the delivered ones.
-    if FileStamp::of(&plan.file) != sent.file {
-        return None;
-    }
-
     let rest = ImportPlan {
         already_sent: stopped.already_sent.clone(),
         ..plan.clone()
     };
-    Some(WriteRequest {
-        records: WriteRecords::File(rest),
-        ..sent.request.clone()
+    Some(ImportRest {
+        request: WriteRequest {
+            records: WriteRecords::File(rest),
+            ..sent.request.clone()
+        },
+        file_stamp: sent.file_stamp,
     })
 }
 
@@ -134,7 +161,7 @@ mod tests {
         let imports = VecDeque::from([SentImport {
             request,
             follows: 1,
-            file: None,
+            file_stamp: None,
         }]);
         let transfers = [1, 2, 3].map(stopped);
 
@@ -144,7 +171,10 @@ mod tests {
         };
         assert_eq!(
             rest_among(&imports, &transfers[..2], &transfers[1]),
-            Some(rest.into())
+            Some(ImportRest {
+                request: rest.into(),
+                file_stamp: None
+            })
         );
         assert_eq!(rest_among(&imports, &transfers[..2], &transfers[0]), None);
         assert_eq!(rest_among(&imports, &transfers, &transfers[1]), None);
@@ -163,15 +193,16 @@ mod tests {
         let imports = VecDeque::from([SentImport {
             request: plan.into(),
             follows: 1,
-            file: FileStamp::of(&file),
+            file_stamp: FileStamp::of(&file),
         }]);
         let transfers = [TransferSnapshot {
             file: file.display().to_string(),
             ..stopped(2)
         }];
-        assert!(rest_among(&imports, &transfers, &transfers[0]).is_some());
+        let rest = rest_among(&imports, &transfers, &transfers[0]).unwrap();
+        assert_eq!(rest.changed_file_failure(), None);
 
         std::fs::write(&file, "plate\nB\n").unwrap();
-        assert_eq!(rest_among(&imports, &transfers, &transfers[0]), None);
+        assert_eq!(rest.changed_file_failure().unwrap().name, "FILE_CHANGED");
     }
 }

@@ -9,7 +9,7 @@ use klar_widgets::status_line::{close_button, frame, progress_bar, with_accessib
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::{cancel, copy_path, send_export, show_imported_records};
-use super::import_rest::{rest_of, send_import};
+use super::import_rest::rest_of;
 use super::query::{ExportQuestion, file_name, fraction_done, progress, title, visible_transfers};
 use super::state::{DismissedTransfers, LastExport};
 use crate::context::ViewContext;
@@ -41,7 +41,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             }
             Some(TransferAction::ImportRest) => {
                 if let Some(rest) = rest_of(view, transfer) {
-                    send_import(view, rest);
+                    rest.send(view);
                 }
             }
             Some(TransferAction::Cancel) => cancel(view, transfer),
