@@ -12,13 +12,14 @@ use super::{FileRecord, excerpt};
 
 /// Further fields get no warning. The keys of a map are fields, too.
 const MAX_WARNINGS: usize = 16;
+const MAX_WARNINGS_OF_PART: usize = 256;
 
 #[derive(Debug, Clone, Default)]
 pub struct TimeWarnings {
     warnings: Vec<FieldTimeWarning>,
     /// The sentence about an implausible time, which stops a write.
     unlikely: Option<String>,
-    /// Whether it lists those beyond the limit too, one by one. An earlier part of the file may have their warning.
+    /// A part of a file has a higher limit, because an earlier part may have a warning that comes late in this one.
     is_part: bool,
 }
 
@@ -71,7 +72,7 @@ impl TimeWarnings {
     }
 
     fn position(&self, field: Option<&FieldPath>, aspect: TimeAspect) -> Option<usize> {
-        let mut known = self.warnings.iter().take(MAX_WARNINGS);
+        let mut known = self.warnings.iter();
         known.position(|known| known.aspect == aspect && known.field.as_ref() == field)
     }
 
@@ -166,10 +167,14 @@ impl TimeWarnings {
                 .retain(|step| matches!(step, PathStep::Field(_)));
         }
 
-        let has_room = self.is_part || self.warnings.len() < MAX_WARNINGS;
+        let limit = if self.is_part {
+            MAX_WARNINGS_OF_PART
+        } else {
+            MAX_WARNINGS
+        };
         match self.position(field.as_ref(), aspect) {
             Some(index) => self.warnings[index].repeats += 1,
-            None if has_room => self.warnings.push(FieldTimeWarning {
+            None if self.warnings.len() < limit => self.warnings.push(FieldTimeWarning {
                 field,
                 aspect,
                 text: text(),
