@@ -87,7 +87,7 @@ pub struct StartFileJobResult {
 pub struct WriteTarget {
     pub preparer: klar_files::RecordPreparer,
     /// Set if the topic was created to keep old records.
-    pub creation_note: Option<String>,
+    pub retention_note: Option<String>,
 }
 
 /// What a start file has written to a topic. `demos.json` stores it in this form.

@@ -26,7 +26,7 @@ pub enum WritePath {
     /// Records from templates, at a rate.
     Generated,
     /// A number of records from templates, without a rate or a transaction.
-    Burst,
+    Unpaced,
     /// The records of a file, or piped lines.
     Import,
     Resend,
@@ -40,7 +40,7 @@ impl WritePath {
         match self {
             WritePath::SingleRecord
             | WritePath::Transaction
-            | WritePath::Burst
+            | WritePath::Unpaced
             | WritePath::Import => true,
             WritePath::Generated | WritePath::Resend | WritePath::Copy | WritePath::StartFile => {
                 false

@@ -1,6 +1,6 @@
 //! Keeps a topic's sample between the library's writes, which would otherwise each read the topic.
 //!
-//! As in the window, the sender takes the sample and passes it with its write. Nobody sees it here, so it is used again
+//! As in the window, the sender takes the sample and passes it with its write. The library shows it to nobody, so it is used again
 //! only while a fresh snapshot shows that the topic has gained nothing but own records that confirm it.
 
 use std::collections::BTreeMap;
@@ -20,12 +20,12 @@ use crate::Cluster;
 use crate::blocking::wait_until;
 use crate::link::ClusterRequest;
 
-/// When there are more, all are forgotten.
+/// A full cache forgets all its samples.
 const MAX_KEPT_SAMPLES: usize = 32;
 /// A write may not need the broker that is late, so it goes on without a kept sample.
 const BASIS_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// By topic.
+/// The kept samples, by their topic's name.
 #[derive(Debug, Default)]
 pub struct WriteSampleCache(Mutex<BTreeMap<String, (WriteSampleBasis, PlainSample)>>);
 

@@ -47,7 +47,7 @@ impl ClusterLoop {
         if let Some(event) = self.waiters.take_event(&mut result) {
             self.record_event(None, self.iteration_time, event);
         }
-        self.write_queue.add_creation_note(&mut result);
+        self.write_queue.add_retention_note(&mut result);
         self.report_member_removal(&result);
         self.start_files.kept_clients.on_result(&result);
         if let Some(broker) = self.removing.remove(&result.id)

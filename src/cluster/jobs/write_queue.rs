@@ -47,7 +47,7 @@ pub struct WriteQueue {
     held_write: Option<CommandId>,
     held_topic: Option<String>,
     /// For the writes that have left the queue, until they finish.
-    creation_notes: BTreeMap<CommandId, String>,
+    retention_notes: BTreeMap<CommandId, String>,
 }
 
 struct WaitingWrite {
@@ -64,7 +64,7 @@ impl WriteQueue {
             waiting: Vec::new(),
             held_write: None,
             held_topic: None,
-            creation_notes: BTreeMap::new(),
+            retention_notes: BTreeMap::new(),
         }
     }
 
@@ -158,8 +158,8 @@ impl WriteQueue {
         let topic = request.topic().to_owned();
 
         let preparer = followed.map(|followed| {
-            self.creation_notes
-                .extend(followed.creation_note.map(|note| (id, note)));
+            self.retention_notes
+                .extend(followed.retention_note.map(|note| (id, note)));
             followed.preparer
         });
         let mut outcomes = vec![self.finish(id, request, preparer)];
@@ -168,9 +168,11 @@ impl WriteQueue {
     }
 
     /// Call it with the result of every command.
-    pub fn add_creation_note(&mut self, finished: &mut CommandResult) {
-        let note = self.creation_notes.remove(&finished.id);
-        if let Ok(done) = &mut finished.result {
+    pub fn add_retention_note(&mut self, finished: &mut CommandResult) {
+        let note = self.retention_notes.remove(&finished.id);
+        if let Ok(done) = &mut finished.result
+            && note.is_some()
+        {
             done.retention_note = note;
         }
     }
@@ -284,17 +286,17 @@ impl WaitingWrite {
                     .follow_topic(&topic, &choice, sample, &leading, has_keys)
                     .await?;
 
-                let mut creation_note = None;
+                let mut retention_note = None;
                 if !is_dry_run && let Some(limits) = missing {
                     // A refused record leaves no topic behind.
                     for record in &leading {
                         preparer.prepare(&mut record.clone(), &mut TimeWarnings::default())?;
                     }
-                    creation_note = context.prepare_topic(&limits, None, oldest_ms).await?;
+                    retention_note = context.prepare_topic(&limits, None, oldest_ms).await?;
                 }
                 Ok::<_, Failure>(WriteTarget {
                     preparer,
-                    creation_note,
+                    retention_note,
                 })
             };
             tokio::select! {

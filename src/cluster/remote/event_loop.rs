@@ -414,7 +414,7 @@ impl RemoteLoop {
             self.survey.refresh();
             self.refresh_at = Some(now.plus_ms(REFRESH_DELAY_MS));
         }
-        self.write_queue.add_creation_note(&mut result);
+        self.write_queue.add_retention_note(&mut result);
         if let Some(outcome) = self.waiters.complete(result) {
             self.event_log.push_outcome(outcome);
         }

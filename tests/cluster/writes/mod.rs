@@ -52,7 +52,7 @@ table! {
     Transaction {
         one_record_in_a_transaction: One, Program("ctl produce TOPIC --value VALUE --transactional-id TOPIC");
     }
-    Burst {
+    Unpaced {
         count: Many, Program("ctl produce TOPIC --count COUNT --key {n} --value TEMPLATE");
         count_without_idempotence: Many, Program("ctl produce TOPIC --count COUNT --key {n} --value TEMPLATE --no-idempotence");
         example: Many, Program("ctl produce TOPIC --example --count COUNT --value {\"id\":7} --header number={n}");
@@ -198,7 +198,7 @@ impl WriteCell {
         }
 
         // Generated records are different each time, so there is nothing to resume.
-        let is_generated = matches!(self.way.path, WritePath::Generated | WritePath::Burst);
+        let is_generated = matches!(self.way.path, WritePath::Generated | WritePath::Unpaced);
         if !report.is_success && !is_generated {
             self.check_resuming(&report, &log);
         }

@@ -133,7 +133,7 @@ impl WriteWay {
             WritePath::Copy => "klar-copy",
             WritePath::StartFile => "klar-start-file",
             // These producers are numbered as they start.
-            WritePath::Transaction | WritePath::Generated | WritePath::Burst => return None,
+            WritePath::Transaction | WritePath::Generated | WritePath::Unpaced => return None,
         };
         Some(id.to_owned())
     }

@@ -28,9 +28,9 @@ use crate::cli::error::{CtlError, cancelled_failure};
 use crate::cli::interrupt;
 use crate::cli::print::print_success;
 
-/// The interval between looks at the producer doubles from the first to the last, so that a short run ends promptly.
+/// The interval between polls of the producer doubles up to a limit, so that a short run ends promptly.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(2);
-const LAST_POLL_INTERVAL: Duration = Duration::from_millis(32);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(32);
 
 pub fn run(dir: &Path, arguments: &mut ProduceArguments) -> Result<(), CtlError> {
     if !arguments.example && arguments.value.is_none() && !arguments.tombstone {
@@ -268,6 +268,6 @@ fn run_producer(dir: &Path, command: Command, count: u64) -> Result<ProducerSnap
             show_progress(producer.acked, count, producer.acked);
         }
         std::thread::sleep(interval);
-        interval = LAST_POLL_INTERVAL.min(interval * 2);
+        interval = MAX_POLL_INTERVAL.min(interval * 2);
     }
 }

@@ -26,8 +26,8 @@ use crate::command_result::CommandResult;
 
 /// The minimum interval between steps that generate records.
 const STEP_MS: i64 = 5;
-/// The same for a burst whose producer has room. It only lets the other clients run.
-const BURST_STEP_MS: i64 = 1;
+/// The same for an unpaced plan whose producer has room. It only lets the other clients run.
+const UNPACED_STEP_MS: i64 = 1;
 const MAX_RECORDS_PER_STEP: u64 = 4_000;
 /// The lowest rate, records per second.
 const MIN_RATE: f64 = 0.1;
@@ -82,8 +82,8 @@ impl ProducerWorker {
         plan: ProducerPlan,
         links: ClientConfig,
     ) -> Result<ProducerWorker, Failure> {
-        let path = if plan.is_burst() {
-            WritePath::Burst
+        let path = if plan.is_unpaced() {
+            WritePath::Unpaced
         } else {
             WritePath::Generated
         };
@@ -416,8 +416,8 @@ impl ProducerWorker {
                 }
             }
         }
-        if made == MAX_RECORDS_PER_STEP && self.plan.is_burst() {
-            self.next_step = now.plus_ms(BURST_STEP_MS);
+        if made == MAX_RECORDS_PER_STEP && self.plan.is_unpaced() {
+            self.next_step = now.plus_ms(UNPACED_STEP_MS);
         }
         self.limit_backlog(now);
         made > 0
@@ -466,7 +466,7 @@ impl ProducerWorker {
 
     /// How many records are due by `now`. The first is due immediately.
     fn due_count(&self, now: Time) -> u64 {
-        if self.plan.is_burst() {
+        if self.plan.is_unpaced() {
             return self.sent + MAX_RECORDS_PER_STEP;
         }
 
@@ -476,7 +476,7 @@ impl ProducerWorker {
 
     /// When the record with this number is due.
     fn due_time(&self, number: u64) -> Time {
-        if self.plan.is_burst() {
+        if self.plan.is_unpaced() {
             return self.began;
         }
 
@@ -601,14 +601,14 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_not_held_to_the_highest_rate() {
-        let mut burst = plan(MAX_PRODUCER_RATE, Some(10_000)).unwrap();
+    fn an_unpaced_count_is_not_held_to_the_highest_rate() {
+        let mut unpaced = plan(MAX_PRODUCER_RATE, Some(10_000)).unwrap();
         let mut endless = plan(MAX_PRODUCER_RATE, None).unwrap();
         for ms in 0..3 {
-            burst.step(Time::from_ms(ms));
+            unpaced.step(Time::from_ms(ms));
             endless.step(Time::from_ms(ms));
         }
-        assert_eq!((burst.sent, burst.stopping), (10_000, true));
+        assert_eq!((unpaced.sent, unpaced.stopping), (10_000, true));
         assert_eq!(endless.sent, 1);
     }
 

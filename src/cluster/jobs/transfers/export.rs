@@ -99,7 +99,7 @@ async fn write_file(
         Ok::<(), Failure>(())
     };
     export
-        .read_while(context, request, reporter, batches, write)
+        .read_and_write(context, request, reporter, batches, write)
         .await?;
 
     file.finish().map_err(failed)?;
@@ -137,7 +137,7 @@ async fn stream_to_client(
             Ok::<(), Failure>(())
         };
         export
-            .read_while(context, request, reporter, batches, write)
+            .read_and_write(context, request, reporter, batches, write)
             .await?;
 
         let is_filtered =
@@ -219,7 +219,7 @@ impl RunningExport {
     }
 
     /// Sends all batches to the formatter, while `write` takes their text.
-    async fn read_while(
+    async fn read_and_write(
         &mut self,
         context: &JobContext,
         request: &ExportRequest,
@@ -245,7 +245,9 @@ impl RunningExport {
     ) -> Result<(), Failure> {
         loop {
             let mut batch = ExportBatch::default();
-            let has_more = self.fill(context, request, &mut batch, reporter).await?;
+            let has_more = self
+                .fill_batch(context, request, &mut batch, reporter)
+                .await?;
             batch.is_last = !has_more;
             // After the last record, the result reports the omissions.
             if has_more {
@@ -260,7 +262,7 @@ impl RunningExport {
     }
 
     /// Adds the next records to the batch. Returns false after the last record.
-    async fn fill(
+    async fn fill_batch(
         &mut self,
         context: &JobContext,
         request: &ExportRequest,

@@ -85,7 +85,7 @@ pub async fn import(
 struct ImportNotes {
     in_sentence: Option<String>,
     time_warnings: Vec<String>,
-    retention: Option<String>,
+    retention_note: Option<String>,
 }
 
 async fn check_and_write(
@@ -122,7 +122,7 @@ async fn check_and_write(
         let notes = ImportNotes {
             in_sentence: checked.timestamp_warning(&limits).or(retention_note),
             time_warnings: checked.time_warnings,
-            retention: piped_note,
+            retention_note: piped_note,
         };
         let ready = (import, driver, chunks, limits, notes);
         Ok::<_, Failure>(ControlFlow::Continue(ready))
@@ -152,7 +152,7 @@ async fn check_and_write(
     };
     if let TransferResult::Complete(done) = &mut result {
         done.time_warnings = notes.time_warnings;
-        done.retention_note = notes.retention;
+        done.retention_note = notes.retention_note;
     } else if let TransferResult::Failed(failure) = &mut result
         && limits.is_created_by_write()
         && let Ok(later) = context.snapshot().await

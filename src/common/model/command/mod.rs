@@ -450,7 +450,7 @@ impl ProducerPlan {
     }
 
     /// Whether it asks for a number of records as fast as they can be sent. Such a plan is not paced.
-    pub fn is_burst(&self) -> bool {
+    pub fn is_unpaced(&self) -> bool {
         self.count.is_some() && self.rate >= MAX_PRODUCER_RATE
     }
 }

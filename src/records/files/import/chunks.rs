@@ -137,14 +137,14 @@ impl ImportSelection {
             ..RecordChunk::default()
         };
         let mut time_warnings = TimeWarnings::for_part_of_file();
-        let mut named = Vec::new();
+        let mut named_partitions = Vec::new();
 
         for (position, record) in parsed.records {
             let record = record.map_err(|error| ReadEnd::InvalidRecord(error.into()));
             let prepared = record.and_then(|mut record| {
                 let partition = record.partition.filter(|_| self.partition.is_none());
                 self.prepare(&mut record, &mut time_warnings)?;
-                named.extend(partition.map(|partition| (record.key.clone(), partition)));
+                named_partitions.extend(partition.map(|partition| (record.key.clone(), partition)));
                 Ok(record)
             });
 
@@ -165,7 +165,7 @@ impl ImportSelection {
         PreparedChunk {
             chunk,
             time_warnings,
-            named,
+            named_partitions,
         }
     }
 
@@ -248,7 +248,7 @@ pub struct PreparedChunk<Records = PackedRecords> {
     chunk: RecordChunk<Records>,
     time_warnings: TimeWarnings,
     /// The partitions that the file names, each after its record's key.
-    named: Vec<(Option<Vec<u8>>, PartitionIndex)>,
+    named_partitions: Vec<(Option<Vec<u8>>, PartitionIndex)>,
 }
 
 /// The last stage: judges what only several chunks show.
@@ -270,7 +270,7 @@ impl ChunkJoiner {
         self.time_warnings.merge(prepared.time_warnings);
 
         // These records come before the one that may have ended the chunk, so their doubt comes first too.
-        let mut checked = self.add_named(selection, &prepared.named);
+        let mut checked = self.add_named_partitions(selection, &prepared.named_partitions);
         if checked.is_ok() && matches!(chunk.end, Some(ReadEnd::EndOfFile(_))) {
             checked = self.check_named_keys(selection);
         }
@@ -284,16 +284,16 @@ impl ChunkJoiner {
         chunk
     }
 
-    fn add_named(
+    fn add_named_partitions(
         &mut self,
         selection: &ImportSelection,
-        named: &[(Option<Vec<u8>>, PartitionIndex)],
+        named_partitions: &[(Option<Vec<u8>>, PartitionIndex)],
     ) -> Result<(), ReadEnd> {
         // A missing topic gets its number of partitions from the whole file, so only the end can judge its keys.
         let limits = selection.limits.as_ref();
         let is_created = limits.is_some_and(TopicLimits::is_created_by_write);
 
-        for (key, partition) in named {
+        for (key, partition) in named_partitions {
             self.named_keys.add(key.as_deref(), Some(*partition));
             self.highest_partition = self.highest_partition.max(Some(*partition));
             if self.named_keys.is_full() && !is_created {
