@@ -43,7 +43,7 @@ impl WriteSampleCache {
     }
 }
 
-/// When any of this changes, a sample no longer applies.
+/// A change in any of these fields outdates a sample.
 #[derive(Debug, PartialEq)]
 struct WriteSampleBasis {
     topic: TopicId,

@@ -308,7 +308,7 @@ pub fn nest(fields: Vec<(&[String], impl AsRef<str>)>) -> Result<String, RecordF
     Ok(object)
 }
 
-/// Whether these are a few fields that are each a member of their own, as in most rows. They need no grouping.
+/// Whether these are a few fields that are each a separate member, as in most rows. They need no grouping.
 fn is_flat(fields: &[(&[String], impl AsRef<str>)]) -> bool {
     const MAX_COMPARED_FIELDS: usize = 32;
 

@@ -142,9 +142,11 @@ impl ImportSelection {
         for (position, record) in parsed.records {
             let record = record.map_err(|error| ReadEnd::InvalidRecord(error.into()));
             let prepared = record.and_then(|mut record| {
-                let partition = record.partition.filter(|_| self.partition.is_none());
+                let named = record.partition;
                 self.prepare(&mut record, &mut time_warnings)?;
-                named_partitions.extend(partition.map(|partition| (record.key.clone(), partition)));
+                if self.partition.is_none() {
+                    named_partitions.extend(named.map(|partition| (record.key.clone(), partition)));
+                }
                 Ok(record)
             });
 

@@ -1,4 +1,4 @@
-//! Turns an export's records into text on a thread of its own, while the next ones are fetched and decoded.
+//! Turns an export's records into text on a second thread, while the next ones are fetched and decoded.
 //!
 //! Batches come back in their order. The thread ends when either of its channels is closed, so it never outlives a
 //! cancelled export for longer than one batch.
