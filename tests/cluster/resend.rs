@@ -13,7 +13,7 @@ use klar_protocol::messages::fetch::FetchResponse;
 use klar_protocol::records::batches;
 use serde_json::{Value, json};
 
-use crate::client::{Client, fetch_request};
+use crate::client::{Client, fetch_request, serving_leader};
 use crate::program::{Klar, command, ctl, eventually};
 use crate::remote::watcher::Watcher;
 
@@ -377,7 +377,8 @@ fn delete_letters(klar: &Klar, offset: i64) {
         }],
         timeout_ms: 30_000,
     };
-    let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
+    let any_broker = klar.ready.bootstrap.split(',').next().unwrap();
+    let mut client = Client::connect(&serving_leader(any_broker, "dlt")).unwrap();
     let response = client.call(ApiKey::DeleteRecords, 2, |writer| {
         request.encode(writer, 2).unwrap()
     });
