@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -14,6 +14,7 @@ use klar_model::{
     ClusterSnapshot, Command, ConfigValue, KeyPlacement, ProduceOne, RecordPart, RegistryStatus,
     SampleCoverage, WriteChoice, WriteRequest,
 };
+use tokio::sync::watch;
 
 use super::ClusterError;
 use crate::Cluster;
@@ -25,21 +26,24 @@ const MAX_KEPT_SAMPLES: usize = 32;
 /// A write may not need the broker that is late, so it goes on without a kept sample.
 const BASIS_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The kept samples, by their topic's name.
+/// The kept samples by their topic's name, as a snapshot that all writing threads share.
 #[derive(Debug, Default)]
-pub struct WriteSampleCache(Mutex<BTreeMap<String, (WriteSampleBasis, PlainSample)>>);
+pub struct WriteSampleCache(watch::Sender<BTreeMap<String, (WriteSampleBasis, Arc<PlainSample>)>>);
 
 impl WriteSampleCache {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (WriteSampleBasis, PlainSample)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn get(&self, topic: &str, basis: &WriteSampleBasis) -> Option<Arc<PlainSample>> {
+        let samples = self.0.borrow();
+        let (known, sample) = samples.get(topic)?;
+        (known == basis).then(|| Arc::clone(sample))
     }
 
-    fn keep(&self, topic: String, basis: WriteSampleBasis, sample: PlainSample) {
-        let mut samples = self.lock();
-        if samples.len() >= MAX_KEPT_SAMPLES {
-            samples.clear();
-        }
-        samples.insert(topic, (basis, sample));
+    fn keep(&self, topic: String, basis: WriteSampleBasis, sample: Arc<PlainSample>) {
+        self.0.send_modify(|samples| {
+            if samples.len() >= MAX_KEPT_SAMPLES {
+                samples.clear();
+            }
+            samples.insert(topic, (basis, sample));
+        });
     }
 }
 
@@ -96,25 +100,24 @@ impl Cluster {
     pub(super) fn write_sampled(&self, record: ProduceOne) -> Result<(), ClusterError> {
         let deadline = self.deadline();
         let topic = record.topic.clone();
-        let is_confirmed = |plain: &PlainSample| {
+        let is_confirmed = |plain: &Arc<PlainSample>| {
             let key = record.key.as_deref().unwrap_or_default();
             plain.is_confirmed_by(key, record.value.as_deref().unwrap_or_default())
         };
 
-        // It is put back only after a write that has succeeded. The basis comes before a new sample, so that a record
-        // which arrives between the two outdates the sample.
-        let kept = self.samples.lock().remove(&topic);
+        // The basis comes before a new sample, so that a record which arrives between the two outdates the sample.
         let basis = self.sample_basis(&topic);
-        let (sample, plain) = match (kept, &basis) {
-            (Some((known, plain)), Some(basis)) if known == *basis && is_confirmed(&plain) => {
-                (Some(Arc::clone(plain.sample())), Some(plain))
-            }
-            (_, Some(_)) => {
+        let kept = basis
+            .as_ref()
+            .and_then(|basis| self.samples.get(&topic, basis));
+        let (sample, plain) = match kept.filter(is_confirmed) {
+            Some(plain) => (Some(Arc::clone(plain.sample())), Some(plain)),
+            None if basis.is_some() => {
                 let sample = self.take_sample(deadline, &topic);
-                let plain = sample.as_ref().and_then(PlainSample::of);
+                let plain = sample.as_ref().and_then(PlainSample::of).map(Arc::new);
                 (sample, plain.filter(is_confirmed))
             }
-            (_, None) => (None, None),
+            None => (None, None),
         };
 
         // Without a sample, the write takes its own.

@@ -1,10 +1,9 @@
 //! Prepares the chunks of a file on several threads, and delivers them in the order of the file.
 //!
-//! The threads take turns at the parser, and each prepares what it has parsed. So a record is freed by the thread that has
-//! allocated it, which a thread for each stage would not do.
+//! The threads pass the parser round in a ring, and each prepares what it has parsed. So a record is freed by the thread
+//! that has allocated it, which a thread for each stage would not do.
 
-use std::sync::Mutex;
-use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::thread;
 
 use klar_files::import::{ChunkParser, ChunkReader, ImportSelection, PreparedChunk, RecordChunk};
@@ -19,23 +18,28 @@ pub(super) fn read_in_parallel(reader: ChunkReader, mut deliver: impl FnMut(Reco
         selection,
         mut joiner,
     } = reader;
-    let parser = &Mutex::new(parser);
     let selection = &selection;
     let threads = thread::available_parallelism().map_or(1, |cores| cores.get().min(MAX_THREADS));
 
-    thread::scope(|scope| {
-        let (queue, in_order) = mpsc::sync_channel(threads);
-        for _ in 0..threads {
-            let queue = queue.clone();
-            let thread = thread::Builder::new().name("prepare records".into());
-            // The others do the work of a thread that cannot start.
-            let _ = thread.spawn_scoped(scope, move || prepare_chunks(parser, selection, &queue));
-        }
-        drop(queue);
+    let (mut successors, turns): (Vec<Sender<ChunkParser>>, Vec<_>) =
+        (0..threads).map(|_| mpsc::channel()).unzip();
+    successors[0].send(parser).expect("its receiver is here");
+    successors.rotate_left(1);
 
-        // Leaving the loop drops the queue, which ends the threads.
-        for pending in in_order {
-            let Ok(prepared) = pending.recv() else {
+    thread::scope(|scope| {
+        let mut outputs = Vec::with_capacity(threads);
+        for (turns, successor) in turns.into_iter().zip(successors) {
+            let (sender, receiver) = mpsc::sync_channel(1);
+            outputs.push(receiver);
+            let work = move || prepare_chunks(&turns, &successor, selection, &sender);
+            // A thread that cannot start closes its channels, as one that fails does.
+            let thread = thread::Builder::new().name("prepare records".into());
+            let _ = thread.spawn_scoped(scope, work);
+        }
+
+        // The outputs are dropped before the scope waits for the threads, which ends these.
+        for output in outputs.iter().cycle() {
+            let Ok(prepared) = output.recv() else {
                 break;
             };
             if !deliver(joiner.join(selection, prepared)) {
@@ -45,26 +49,18 @@ pub(super) fn read_in_parallel(reader: ChunkReader, mut deliver: impl FnMut(Reco
     });
 }
 
+/// When one thread returns, its successor gets no further turn, and so the whole ring ends.
 fn prepare_chunks(
-    parser: &Mutex<ChunkParser>,
+    turns: &Receiver<ChunkParser>,
+    successor: &Sender<ChunkParser>,
     selection: &ImportSelection,
-    queue: &SyncSender<Receiver<PreparedChunk>>,
+    output: &SyncSender<PreparedChunk>,
 ) {
-    loop {
-        // After a panic, the parser may have lost records.
-        let Ok(mut turn) = parser.lock() else {
-            return;
-        };
+    for mut parser in turns {
+        let parsed = parser.parse_chunk();
+        let has_more = !parser.has_ended() && successor.send(parser).is_ok();
 
-        // The chunk takes its place in the queue during this turn, so that the queue has the order of the file.
-        let (done, pending) = mpsc::channel();
-        if turn.has_ended() || queue.send(pending).is_err() {
-            return;
-        }
-        let parsed = turn.parse_chunk();
-        drop(turn);
-
-        if done.send(selection.prepare_chunk(parsed)).is_err() {
+        if output.send(selection.prepare_chunk(parsed)).is_err() || !has_more {
             return;
         }
     }
