@@ -29,7 +29,7 @@ class Acks:
             return
         now, offset, run = time.time_ns() // 1000, message.offset(), self.runs[partition]
         if offset is None:
-            # librdkafka takes the ack of a later batch for this one's too. Nobody else writes, so it follows the last run.
+            # librdkafka has inferred this ack from a later batch's. Nobody else writes, so it follows the last run.
             offset = number + (run[1] - run[0] if run else 0)
 
         if run and number == run[0] + run[2] and offset == run[1] + run[2] and now < run[3] + RUN_US:
