@@ -88,8 +88,9 @@ impl ClusterUnderTest {
         options: &[&str],
     ) -> ClusterUnderTest {
         let logs = scratch().join(name);
+        // The shell gives up its output, so that a failed start ends the read of the ready line.
         let script = "\"$0\" serve --port 0 --data-dir \"$@\" </dev/null & \
-                      klar=$!; cat >/dev/null; kill $klar; wait $klar";
+                      klar=$!; exec >/dev/null; cat; kill $klar; wait $klar";
         let replicas = format!("default.replication.factor={brokers}");
         let in_sync = format!("min.insync.replicas={}", brokers.min(2));
         let always = [replicas.as_str(), &in_sync];

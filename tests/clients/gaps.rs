@@ -155,7 +155,8 @@ fn write_aborted(klar: &ClusterUnderTest) {
         for end in ["abort", "commit", "abort"] {
             let record = ["produce", topic, "--key", "k", "--value", end];
             let transaction = ["--transactional-id", topic, "--end", end];
-            klar.ctl_ok(&[&record[..], &transaction].concat());
+            let formats = ["--key-format", "text", "--value-format", "text"];
+            klar.ctl_ok(&[&record[..], &formats, &transaction].concat());
         }
         // Markers are written after the producer has its response.
         wait_for(klar, topic, "last_stable", 7);
