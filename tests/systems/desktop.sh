@@ -72,7 +72,7 @@ is_gone() {
 }
 
 has_lines() {
-    (($(wc -l <"$1") >= $2))
+    [ -f "$1" ] && (($(wc -l <"$1") >= $2))
 }
 
 # run_command NAME runs it from the palette.
