@@ -156,6 +156,10 @@ impl ClusterComparator<'_> {
             wait_until_known(&mut self.kafka, &first.0);
             wait_until_known(&mut self.klar, &first.1);
         }
+        if request.api.name == "DeleteTopics" {
+            wait_until_deleted(&mut self.kafka, &first.0);
+            wait_until_deleted(&mut self.klar, &first.1);
+        }
         if self.show {
             println!("{}\n    {}", request.print(), notation::print(&first.0));
         }
@@ -288,9 +292,7 @@ fn wait_until_known(server: &mut ComparedCluster, response: &Value) {
     let made = topics.filter(|topic| topic["error_code"] == 0);
     let begun = Instant::now();
     for name in made.filter_map(|topic| topic["name"].as_str()) {
-        let name = serde_json::json!(name);
-        let request =
-            format!("Metadata {{topics: [{{name: {name}}}], allow_auto_topic_creation: false}}");
+        let request = metadata_request(name);
         for broker in server.ids() {
             let known = |server: &mut ComparedCluster| {
                 let mut codes = Vec::new();
@@ -307,6 +309,28 @@ fn wait_until_known(server: &mut ComparedCluster, response: &Value) {
             }
         }
     }
+}
+
+/// Waits until no broker knows the deleted topics. Apache Kafka's coordinators would still assign their partitions.
+fn wait_until_deleted(server: &mut ComparedCluster, response: &Value) {
+    let topics = response["responses"].as_array().into_iter().flatten();
+    let deleted = topics.filter(|topic| topic["error_code"] == 0);
+    let begun = Instant::now();
+    for name in deleted.filter_map(|topic| topic["name"].as_str()) {
+        let request = metadata_request(name);
+        for broker in server.ids() {
+            while server.raw_request_to(broker, &request)["topics"][0]["error_code"] == 0
+                && begun.elapsed() < SETTLE_TIMEOUT
+            {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        }
+    }
+}
+
+fn metadata_request(topic: &str) -> String {
+    let name = serde_json::json!(topic);
+    format!("Metadata {{topics: [{{name: {name}}}], allow_auto_topic_creation: false}}")
 }
 
 /// A broker's response about the end offsets of the topic's partitions that Metadata says it leads.
