@@ -482,6 +482,10 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
     drop_at(&mut window, &path, egui::pos2(700.0, 20.0));
     settle_on_text(&mut window, "Line 2: key 7");
     window.get_by_label("Choose a topic, or enter a new name.");
+    assert!(
+        window.query_by_label("Keep as it is").is_none(),
+        "a doubt without a topic"
+    );
     assert!(window.get_by_label("Topic to write to").is_focused());
     window
         .get_by_label("Topic to write to")

@@ -18,7 +18,6 @@ use crate::context::ViewContext;
 
 const PARTS: [RecordPart; 2] = [RecordPart::Key, RecordPart::Value];
 
-#[derive(Default)]
 pub struct ImportTarget {
     /// It is that of an empty topic until the topic is sampled, or if that is a new one.
     pub sample: Arc<KeyPlacement>,
@@ -34,7 +33,32 @@ pub struct ImportTarget {
     pub choice: WriteChoice,
 }
 
+impl Default for ImportTarget {
+    /// Until a topic is chosen, there are no records to follow, as with a new one.
+    fn default() -> ImportTarget {
+        ImportTarget::new("", true)
+    }
+}
+
 impl ImportTarget {
+    fn new(topic: &str, is_new: bool) -> ImportTarget {
+        let empty = klar_files::key_routing::infer(
+            topic,
+            0,
+            &Default::default(),
+            SampleCoverage::Everything,
+        );
+        ImportTarget {
+            sample: Arc::new(empty),
+            is_sampling: false,
+            is_new,
+            of_topic: TopicExpectation::default(),
+            formats: Default::default(),
+            waived: Vec::new(),
+            choice: WriteChoice::default(),
+        }
+    }
+
     /// Brings the subjects and the choice up to date with the topic and the file's first records. Call it in every frame.
     pub fn update(
         &mut self,
@@ -44,15 +68,7 @@ impl ImportTarget {
         records: &[FileRecord],
     ) {
         if topic != self.sample.topic {
-            *self = ImportTarget::default();
-            let empty = klar_files::key_routing::infer(
-                topic,
-                0,
-                &Default::default(),
-                SampleCoverage::Everything,
-            );
-            self.sample = Arc::new(empty);
-            self.is_new = view.snapshot.topic(topic).is_none();
+            *self = ImportTarget::new(topic, view.snapshot.topic(topic).is_none());
             for input in [&mut inputs.key, &mut inputs.value] {
                 if !input.is_explicit() {
                     *input = SubjectInput::default();
