@@ -1,4 +1,4 @@
-//! Sees through the common ways to put a value into another field: Base64, hex, percent signs and unsalted hashes.
+//! Sees through the common ways to put a value into another field: Base64, hex, percent signs, backslashes and unsalted hashes.
 //!
 //! It cannot find salted or keyed hashes, or encrypted values: without the secret, they look random.
 
@@ -10,6 +10,7 @@ use ring::digest::{self, Algorithm, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, SH
 /// Eight bytes in Base64. Less than that occurs by chance.
 const MIN_ENCODED_BYTES: usize = 11;
 const MD5_BYTES: usize = 16;
+const UNICODE_ESCAPE_BYTES: usize = "u00eb".len();
 
 /// The bytes that the text, or a word in it, may stand for.
 pub fn decodings(text: &[u8]) -> Vec<Vec<u8>> {
@@ -36,7 +37,39 @@ pub fn decodings(text: &[u8]) -> Vec<Vec<u8>> {
             .map(|&byte| if byte == b'+' { b' ' } else { byte });
         found.push(percent_decode(&Vec::from_iter(spaced)).collect());
     }
+    if text.contains(&b'\\') {
+        found.push(without_escapes(text));
+    }
     found
+}
+
+/// Resolves the escapes of JSON anywhere in a text. JSON inside JSON doubles its backslashes, so a run counts as one.
+fn without_escapes(text: &[u8]) -> Vec<u8> {
+    let mut parts = text.split(|byte| *byte == b'\\');
+    let mut plain = parts.next().unwrap_or_default().to_vec();
+
+    // One character may take two escapes.
+    let mut units = Vec::new();
+    for part in parts.filter(|part| !part.is_empty()) {
+        let mut rest = part;
+        if let Some(unit) = utf16_unit(part) {
+            units.push(unit);
+            rest = &part[UNICODE_ESCAPE_BYTES..];
+        }
+        if !rest.is_empty() {
+            plain.extend(String::from_utf16_lossy(&std::mem::take(&mut units)).bytes());
+            plain.extend(rest);
+        }
+    }
+
+    plain.extend(String::from_utf16_lossy(&units).bytes());
+    plain
+}
+
+/// The number in an escape such as `u00eb`, which follows a backslash.
+fn utf16_unit(escape: &[u8]) -> Option<u16> {
+    let digits = escape.get(..UNICODE_ESCAPE_BYTES)?.strip_prefix(b"u")?;
+    u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
 }
 
 /// The words of letters, digits and these signs that are long enough to be an encoding.

@@ -416,6 +416,34 @@ mod tests {
     }
 
     #[test]
+    fn a_value_is_found_in_another_spelling() {
+        for (masked, other, is_found) in [
+            (
+                "Zoë Müller",
+                r#""{\"n\":\"Zo\\u00eb M\\u00fcller\"}""#,
+                true,
+            ),
+            ("Zoë Müller", r#""Zo\\\\u00EB M\\\\u00FCller""#, true),
+            (
+                "Zoë 🚲🚲",
+                r#""Zo\\u00eb \\ud83d\\udeb2\\ud83d\\udeb2""#,
+                true,
+            ),
+            ("example.com/ada", r#""example.com\\/ada""#, true),
+            ("Zoë Müller", r#""İ, ZOË MÜLLER""#, true),
+            ("Zoë Müller", r#""Zo\\u00e9 M\\u00fcller\\u00""#, false),
+            ("4111 1111 1111 1111", r#""4111111111111111""#, true),
+            ("4111111111111111", r#""4111-1111-1111-1111""#, true),
+            ("+49 151 12345678", "4915112345678", true),
+            ("1990-01-09", "1719900109000", false),
+        ] {
+            let value = format!(r#"{{"a":"{masked}","b":{other}}}"#);
+            let found = remaining("value.a", &[], &[("k", &value)]);
+            assert_eq!(found == ["value.b"], is_found, "{value}");
+        }
+    }
+
+    #[test]
     fn the_direct_search_finds_what_the_automaton_finds_in_the_same_order() {
         let mut values = PlacedTexts::default();
         for text in ["a", "aba", "ba", "aba", "c", "ababababab"] {

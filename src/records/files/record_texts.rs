@@ -11,6 +11,8 @@ use super::{FileRecord, connect_schema, json};
 
 /// A value of this length is unlikely to recur by chance, even in millions of records.
 pub const LONG_VALUE_BYTES: usize = 8;
+/// Fewer digits, such as those of a date, occur by chance in times and ids.
+const MIN_GROUPED_DIGITS: usize = 10;
 /// JSON that is nested deeper is searched as text.
 const MAX_DEPTH: usize = 64;
 /// A field with a longer path goes by that of its parent.
@@ -60,8 +62,7 @@ impl PlacedTexts {
 
         let start = self.as_written.len();
         self.as_written.extend_from_slice(text);
-        self.lower_case
-            .extend(text.iter().map(u8::to_ascii_lowercase));
+        push_lower_case(&mut self.lower_case, text);
         self.spans.push((place_span, start..start + text.len()));
     }
 
@@ -164,6 +165,9 @@ impl RecordTexts {
 
     fn add_value(&mut self, text: &[u8]) {
         self.values.push(&self.place, text);
+        if let Some(digits) = ungrouped_digits(text) {
+            self.values.push(&self.place, &digits);
+        }
     }
 
     fn add_name(&mut self, name: &str) {
@@ -171,6 +175,39 @@ impl RecordTexts {
             self.names.push(&self.place, name.as_bytes());
         }
     }
+}
+
+/// Both spellings share their spans, so a letter whose small form has another length stays as it is.
+fn push_lower_case(to: &mut Vec<u8>, text: &[u8]) {
+    if text.is_ascii() {
+        return to.extend(text.iter().map(u8::to_ascii_lowercase));
+    }
+
+    for chunk in text.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            let small = letter
+                .to_lowercase()
+                .next()
+                .filter(|small| small.len_utf8() == letter.len_utf8());
+            to.extend(small.unwrap_or(letter).encode_utf8(&mut [0; 4]).bytes());
+        }
+        to.extend(chunk.invalid());
+    }
+}
+
+/// The digits of a number that is written in groups, as on a card or for a telephone.
+fn ungrouped_digits(text: &[u8]) -> Option<Vec<u8>> {
+    let is_mark = |byte: &u8| b" +-/()".contains(byte);
+    if !text
+        .iter()
+        .all(|byte| byte.is_ascii_digit() || is_mark(byte))
+        || !text.iter().any(is_mark)
+    {
+        return None;
+    }
+
+    let digits = Vec::from_iter(text.iter().copied().filter(u8::is_ascii_digit));
+    (digits.len() >= MIN_GROUPED_DIGITS).then_some(digits)
 }
 
 /// Most keys are no JSON. Their first byte usually shows that, and spares the wording of an error.
