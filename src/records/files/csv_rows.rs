@@ -1,7 +1,7 @@
 //! Splits text into table rows, chunk by chunk. Fields are divided by separators, and quoted if they contain separators
 //! or line breaks.
 //!
-//! Spaces around a field are dropped unless they are quoted. A quote in the middle of a field is text, as is a pair of
+//! A row has each unquoted field with and without the spaces around it. A quote in the middle of a field is text, as is a pair of
 //! quotes around only the first words of a field. Some programs escape quotes as `\"` instead of doubling them; that
 //! form applies from the first place where it is unambiguous. Between tabs, a quote that is not closed properly is text if
 //! every line that it spans is a whole row.
@@ -27,6 +27,10 @@ pub struct DelimitedRow {
     quoted_empty_fields: Vec<usize>,
     /// The fields that were written as `"NULL"`, in order.
     quoted_null_fields: Vec<usize>,
+    /// The unquoted fields that have spaces around them, in order.
+    spaced_fields: Vec<usize>,
+    /// How many fields have spaces before their opening quote.
+    spaced_quotes: usize,
     /// Whether a field has quotes although its text would be read alike without them.
     has_needless_quotes: bool,
 }
@@ -40,8 +44,25 @@ impl DelimitedRow {
         self.text.len()
     }
 
-    /// A field; those that the row lacks are empty.
+    /// A field without the unquoted spaces around it. Those that the row lacks are empty.
     pub fn field(&self, at: usize) -> &str {
+        self.spaced_field(at)
+            .map_or_else(|| self.stored_field(at), without_spaces)
+    }
+
+    /// The field with its unquoted spaces, if it has some around it.
+    pub fn spaced_field(&self, at: usize) -> Option<&str> {
+        self.spaced_fields.binary_search(&at).ok()?;
+        Some(self.stored_field(at))
+    }
+
+    /// Whether there are spaces for every separator, as in `id, name, qty`.
+    pub fn is_padded(&self) -> bool {
+        let spaced = self.spaced_fields.len() + self.spaced_quotes;
+        spaced > 0 && spaced + 1 >= self.filled()
+    }
+
+    fn stored_field(&self, at: usize) -> &str {
         let Some(end) = self.ends.get(at) else {
             return "";
         };
@@ -133,6 +154,12 @@ impl DelimitedRow {
     pub fn filled(&self) -> usize {
         self.fields().filter(|field| !field.is_empty()).count()
     }
+}
+
+fn without_spaces(field: &str) -> &str {
+    field
+        .trim_start_matches([' ', '\t'])
+        .trim_end_matches([' ', '\t', '\u{a0}'])
 }
 
 /// A quoted field as it was written, up to its closing quote.
@@ -397,21 +424,26 @@ impl RowSplitter {
             RowScanState::Quote if self.is_space(byte) => self.spaces += 1,
             RowScanState::Quote => return Some(self.skip(self.text_after_quote(), false)),
             RowScanState::Before if byte == b'"' => {
+                self.row.spaced_quotes += usize::from(self.row.text.len() > self.start);
+                self.row.text.truncate(self.start);
                 self.state = RowScanState::Quoted;
                 self.opened = self.line;
                 self.needs_quotes = false;
                 self.spaces = 0;
             }
-            RowScanState::Before | RowScanState::Plain => {}
+            // Only a space comes here.
+            RowScanState::Before => self.row.text.push(char::from(byte)),
+            RowScanState::Plain => {}
         }
         None
     }
 
     fn end_field(&mut self) {
-        if self.state == RowScanState::Plain {
+        if matches!(self.state, RowScanState::Before | RowScanState::Plain) {
             let field = &self.row.text[self.start..];
-            let kept = field.trim_end_matches([' ', '\t', '\u{a0}']).len();
-            self.row.text.truncate(self.start + kept);
+            if without_spaces(field).len() < field.len() {
+                self.row.spaced_fields.push(self.row.ends.len());
+            }
         }
 
         if self.state == RowScanState::Quote {

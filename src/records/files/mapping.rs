@@ -27,7 +27,7 @@ pub type RawHeader = (Vec<u8>, Option<Vec<u8>>);
 /// One column with its resolved role.
 pub struct MappedColumn {
     pub name: String,
-    role: ColumnUse,
+    pub role: ColumnUse,
     is_base64: bool,
     has_all_headers: bool,
     /// Whether a key or timestamp column is also kept as a member of the value.

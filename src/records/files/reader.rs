@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use encoding_rs::{Encoding, X_USER_DEFINED};
-use klar_model::FileReadSettings;
+use klar_model::{ColumnUse, FileReadSettings};
 
 use super::csv_rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::dumps;
@@ -330,6 +330,8 @@ pub struct TableParser {
     doubtful: Option<u64>,
     layout: TableLayout,
     mapping: ColumnMapping,
+    /// Whether spaces around fields only lay out the table. The header row decides, or else the first record.
+    is_padded: Option<bool>,
     /// What the names of the columns and the punctuation add to a value.
     name_bytes: usize,
     /// Rows that are a footer unless more records follow.
@@ -349,6 +351,7 @@ impl TableParser {
             unseen: VecDeque::new(),
             joined: None,
             doubtful: None,
+            is_padded: layout.header.as_ref().map(DelimitedRow::is_padded),
             layout,
             mapping,
             footer_rows: VecDeque::new(),
@@ -439,7 +442,10 @@ impl TableParser {
                 self.footer_rows.push_back(row);
                 None
             }
-            DelimitedRowKind::Record if self.footer_rows.is_empty() => Some(self.record(&row)),
+            DelimitedRowKind::Record if self.footer_rows.is_empty() => {
+                self.is_padded.get_or_insert_with(|| row.is_padded());
+                Some(self.record(&row))
+            }
             DelimitedRowKind::Record | DelimitedRowKind::Footer => {
                 // Rows between records are records too.
                 self.footer_rows.push_back(row);
@@ -477,6 +483,13 @@ impl TableParser {
             .mapping
             .builder(row.line, row.text_bytes() + self.name_bytes);
         for at in 0..width {
+            if let Some(text) = self.spaced_text(row, at) {
+                builder
+                    .field(at, text)
+                    .map_err(|error| error.at(row.line))?;
+                continue;
+            }
+
             if row.is_bare_null(at) {
                 builder.note_null(at);
             }
@@ -487,6 +500,18 @@ impl TableParser {
             added.map_err(|error| error.at(row.line))?;
         }
         builder.finish()
+    }
+
+    /// Programs write the spaces of a text without quotes (RFC 4180). Around a number or a time, they mean nothing.
+    fn spaced_text<'a>(&self, row: &'a DelimitedRow, at: usize) -> Option<&'a str> {
+        let is_text = matches!(
+            self.mapping.columns[at].role,
+            ColumnUse::Key | ColumnUse::Value | ColumnUse::Member | ColumnUse::Header
+        );
+        if !is_text || self.is_padded != Some(false) {
+            return None;
+        }
+        row.spaced_field(at)
     }
 }
 

@@ -84,6 +84,24 @@ fn spellings_of_a_table_give_the_same_records() {
 }
 
 #[test]
+fn spaces_belong_to_a_text_unless_the_header_row_is_padded() {
+    let records = |header: &str| {
+        let text = format!("{header}\na ,  indented, 0\nb, ,0 \n");
+        let records = sampled("t.csv", text).records.into_iter();
+        Vec::from_iter(records.map(|record| (record.key.unwrap(), record.value)))
+    };
+    let record = |key: &str, value: Option<&str>| (Vec::from(key), value.map(Vec::from));
+
+    let kept = [record("a ", Some("  indented")), record("b", Some(" "))];
+    assert_eq!(records("key,value,partition"), kept);
+    assert_eq!(records("key,value,partition "), kept);
+
+    let trimmed = [record("a", Some("indented")), record("b", None)];
+    assert_eq!(records("key, value, partition"), trimmed);
+    assert_eq!(records(r#""key", "value", "partition""#), trimmed);
+}
+
+#[test]
 fn wide_characters_need_no_byte_order_mark() {
     let wide = |mark: &str| {
         format!("{mark}{CLEAN}")
