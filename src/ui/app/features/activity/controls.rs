@@ -30,7 +30,8 @@ pub fn draw_header(
     fields: &[FieldPath],
 ) {
     let width = ui.available_width();
-    let has_one_line = page_header::width(ui) >= WIDE_VIEW;
+    // The header can be wider than the view below it, and the controls must stand in only one of them.
+    let has_one_line = page_header::width(ui) >= WIDE_VIEW && width >= VIEW_WITH_MENUS;
     let mut draw_filter = |ui: &mut Ui, view: &mut ViewContext<'_>| {
         let hint = "Filter by text, key, trace id or expression";
         if view.present.is_none()
