@@ -1,6 +1,7 @@
 //! Warnings about the times that klar writes: those that are implausible or cut, and those whose zone or unit it has assumed.
 //! Each field gets one of each kind, with its first example.
 
+use indexmap::IndexMap;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klar_base::typed_time::ImplausibleTime;
@@ -12,18 +13,18 @@ use super::{FileRecord, excerpt};
 
 /// Further fields get no warning. The keys of a map are fields, too.
 const MAX_WARNINGS: usize = 16;
-const MAX_WARNINGS_OF_PART: usize = 256;
 
 #[derive(Debug, Clone, Default)]
 pub struct TimeWarnings {
-    warnings: Vec<FieldTimeWarning>,
+    /// By field and aspect. `None` is the record's timestamp, and the elements of a list are one field.
+    warnings: IndexMap<(Option<FieldPath>, TimeAspect), FieldTimeWarning>,
     /// The sentence about an implausible time, which stops a write.
     unlikely: Option<String>,
-    /// A part of a file has a higher limit, because an earlier part may have a warning that comes late in this one.
+    /// Only its size limits a part of a file, because an earlier part may have a warning that comes late in this one.
     is_part: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum TimeAspect {
     Magnitude,
     Zone,
@@ -32,9 +33,6 @@ enum TimeAspect {
 
 #[derive(Debug, Clone)]
 struct FieldTimeWarning {
-    /// `None` is the record's timestamp. The elements of a list are one field.
-    field: Option<FieldPath>,
-    aspect: TimeAspect,
     text: String,
     repeats: u64,
 }
@@ -62,18 +60,13 @@ impl TimeWarnings {
 
     /// Adds the warnings of the next part of a file.
     pub(super) fn merge(&mut self, part: TimeWarnings) {
-        for warning in part.warnings {
-            match self.position(warning.field.as_ref(), warning.aspect) {
-                Some(index) => self.warnings[index].repeats += warning.repeats + 1,
-                None if self.warnings.len() < MAX_WARNINGS => self.warnings.push(warning),
-                None => {}
+        for (subject, warning) in part.warnings {
+            if let Some(known) = self.warnings.get_mut(&subject) {
+                known.repeats += warning.repeats + 1;
+            } else if self.warnings.len() < MAX_WARNINGS {
+                self.warnings.insert(subject, warning);
             }
         }
-    }
-
-    fn position(&self, field: Option<&FieldPath>, aspect: TimeAspect) -> Option<usize> {
-        let mut known = self.warnings.iter();
-        known.position(|known| known.aspect == aspect && known.field.as_ref() == field)
     }
 
     pub fn add_timestamp(&mut self, record: &FileRecord) {
@@ -167,38 +160,31 @@ impl TimeWarnings {
                 .retain(|step| matches!(step, PathStep::Field(_)));
         }
 
-        let limit = if self.is_part {
-            MAX_WARNINGS_OF_PART
-        } else {
-            MAX_WARNINGS
-        };
-        match self.position(field.as_ref(), aspect) {
-            Some(index) => self.warnings[index].repeats += 1,
-            None if self.warnings.len() < limit => self.warnings.push(FieldTimeWarning {
-                field,
-                aspect,
-                text: text(),
-                repeats: 0,
-            }),
-            None => {}
+        let subject = (field, aspect);
+        if let Some(known) = self.warnings.get_mut(&subject) {
+            known.repeats += 1;
+        } else if self.is_part || self.warnings.len() < MAX_WARNINGS {
+            let text = text();
+            let warning = FieldTimeWarning { text, repeats: 0 };
+            self.warnings.insert(subject, warning);
         }
     }
 
     /// The warnings in the order in which they arose, each about its first time only.
     pub fn first_examples(&self) -> impl Iterator<Item = &str> {
-        self.warnings.iter().map(|warning| warning.text.as_str())
+        self.warnings.values().map(|warning| warning.text.as_str())
     }
 
     /// The warnings, with how often each applies.
     pub fn counted(&self) -> Vec<String> {
-        let with_count = |FieldTimeWarning { text, repeats, .. }: &FieldTimeWarning| match repeats {
+        let with_count = |FieldTimeWarning { text, repeats }: &FieldTimeWarning| match repeats {
             0 => text.clone(),
             _ => format!(
                 "{text} The same goes for {}.",
                 pluralize(*repeats, "later time")
             ),
         };
-        self.warnings.iter().map(with_count).collect()
+        self.warnings.values().map(with_count).collect()
     }
 }
 
@@ -211,8 +197,8 @@ mod tests {
         let mut whole = TimeWarnings::default();
         let mut merged = TimeWarnings::default();
 
-        // The second part reaches its limit before it comes to the fields of the first.
-        for numbers in [vec![0, 1, 0], Vec::from_iter((0..40).rev().chain(0..40))] {
+        // The second part has many other fields before it comes to those of the first.
+        for numbers in [vec![0, 1, 0], Vec::from_iter((0..999).rev().chain(0..40))] {
             let mut part = TimeWarnings::for_part_of_file();
             for (line, number) in (1..).zip(numbers) {
                 let field = FieldPath {
