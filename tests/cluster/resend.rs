@@ -364,6 +364,30 @@ fn a_continued_resend_passes_over_what_another_partition_has_acknowledged() {
     assert_eq!(values(&klar, "orders"), ["02", "13"]);
 }
 
+#[test]
+fn a_continued_resend_of_the_last_records_passes_over_older_ones_between_them() {
+    let klar = start();
+    ctl(&klar, "topics create source --partitions 2");
+    let now_ms = jiff::Timestamp::now().as_millisecond();
+    for (value, partition, age_ms) in [("a", 0, 1), ("b", 1, 2), ("old", 1, 9), ("c", 1, 3)] {
+        let mut written = letter(value, "orders", &partition.to_string());
+        written.topic = "source".into();
+        written.settings.partition = PartitionBy::Fixed(PartitionIndex(partition));
+        written.timestamp_ms = Some(now_ms - age_ms);
+        run(&klar, Command::write_raw(written));
+    }
+
+    let inject = "inject --api Produce --topic orders --partition 1 --error";
+    ctl(&klar, &format!("{inject} TOPIC_AUTHORIZATION_FAILED"));
+    let resend = "resend source --to-origin --last 3";
+    let rest = "--offsets 1:0-3 --already-sent 1:1-2";
+    assert_fails(klar.ctl(&Vec::from_iter(resend.split(' '))), rest);
+
+    ctl(&klar, "heal");
+    ctl(&klar, &format!("{resend} {rest}"));
+    assert_eq!(values(&klar, "orders"), ["a", "bc"]);
+}
+
 /// Deletes the dead letters below an offset.
 fn delete_letters(klar: &Klar, offset: i64) {
     let partition = DeleteRecordsPartition {

@@ -30,7 +30,7 @@ pub struct ResendRequest {
     pub source: ExportPlan,
     /// Replaces the offsets of `source`. Its times still apply.
     pub spans: Option<ResendSpans>,
-    /// The offsets that an interrupted resend has written already, as the text of `--already-sent`.
+    /// The offsets that an interrupted resend has written or left out, as the text of `--already-sent`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub already_sent: String,
     pub decoding: ExportDecoding,

@@ -1,4 +1,5 @@
 //! The records that a stopped import, pipe or resend has delivered, and that its continuation passes over.
+//! A resend of the last records adds the older ones between them.
 //!
 //! One partition can be ahead of another, so they are not only the first ones. They are named by their places in the
 //! source, because the partition of a record without a key differs from run to run.

@@ -231,7 +231,7 @@ impl<'a> RecordResender<'a> {
         Failure::new("RECORDS_CHANGED", what, "")
     }
 
-    /// Waits briefly for the last round. Returns the offsets that remain, and those among them that are written. Both are
+    /// Waits briefly for the last round. Returns the offsets that remain, and those among them to pass over. Both are
     /// empty if the resend can be repeated as it is.
     pub async fn stop(&mut self, reporter: &mut ProgressReporter<'_>) -> (ResendSpans, String) {
         // The writer has the outcome.
@@ -244,8 +244,12 @@ impl<'a> RecordResender<'a> {
             return (rest, String::new());
         }
 
+        // Among fewer offsets, `--last` would reach records that were too old for it.
+        let passes_over_unselected = self.checked.router.request.last.is_some();
+
         for (partition, (_, end)) in &self.checked.preview.spans {
-            let records = self.remaining_records(*partition);
+            let records = &self.checked.records[partition];
+            let records = &records[next_unwritten(records, 0)..];
             rest.extend(
                 records
                     .first()
@@ -253,20 +257,18 @@ impl<'a> RecordResender<'a> {
             );
 
             // One target may have acknowledged records behind those that another has not.
-            let runs = records.chunk_by(|left, right| left.is_written == right.is_written);
-            for run in runs.filter(|run| run[0].is_written) {
-                let from = run[0].offset.0.cast_unsigned();
-                let last = run[run.len() - 1].offset.0.cast_unsigned();
-                already_sent.push((Some(*partition), from..last + 1));
+            // Each run is an unwritten record with the written ones that follow it.
+            let mut runs = records.chunk_by(|_, next| next.is_written).peekable();
+            while let Some(run) = runs.next() {
+                if run.len() > 1 || passes_over_unselected {
+                    let from = run[0].offset + 1;
+                    let until = runs.peek().map_or(*end, |next| next[0].offset);
+                    let span = from.0.cast_unsigned()..until.0.cast_unsigned();
+                    already_sent.push((Some(*partition), span));
+                }
             }
         }
         (rest, AlreadySent::from_iter(already_sent).store())
-    }
-
-    /// A source partition's records from the first that is not written.
-    fn remaining_records(&self, partition: PartitionIndex) -> &[CheckedRecord] {
-        let records = &self.checked.records[&partition];
-        &records[next_unwritten(records, 0)..]
     }
 
     /// The options that continue the resend, for the offsets from [`RecordResender::stop`].
@@ -282,18 +284,11 @@ impl<'a> RecordResender<'a> {
         }
 
         // A relative time would select other records by then.
-        let request = self.checked.router.request;
-        let times = request.source.times();
+        let times = self.checked.router.request.source.times();
         for (option, ms) in [("from", times.from_ms), ("until", times.until_ms)] {
             if let Some(ms) = ms {
                 advice += &format!(" --{option}-time {}", Time::from_ms(ms).iso());
             }
-        }
-
-        // These offsets may enclose older records, which the original number would include now.
-        if request.last.is_some() {
-            let lengths = rest.iter().map(|span| self.remaining_records(span.0).len());
-            advice += &format!(" and --last {}", lengths.sum::<usize>());
         }
 
         advice + ")" + &self.counts().repeats_clause()
