@@ -174,6 +174,15 @@ impl PreparedFieldRule {
         Ok(changed)
     }
 
+    /// The field goes unnamed, because a `*` often stands for the keys of a map, which are data.
+    fn unexpected_string(&self) -> &'static str {
+        if self.field.to_string().contains("*.") {
+            "found a string where its path expects an object; a * stands for every field there, so name the objects instead"
+        } else {
+            "found a string where its path expects an object"
+        }
+    }
+
     fn note_missing(&mut self, is_missing: bool) {
         if is_missing {
             self.outcome = self.outcome.max(RuleOutcome::Missing);
@@ -206,7 +215,7 @@ impl PreparedFieldRule {
             Some(b'[') => self.on_array(text, paths, depth, out)?,
             // It may be JSON in a string, or the field's content in an older schema.
             Some(b'"') if paths.iter().any(|path| path.1) || json::unquoted(text).contains('{') => {
-                return Err("found a string where its path expects an object");
+                return Err(self.unexpected_string());
             }
             _ => {
                 self.note_missing(text != "null");
@@ -383,6 +392,13 @@ mod tests {
             let error = changed("value.a.b", FieldChange::Drop, value).unwrap_err();
             assert!(error.contains("value.a.b") && !error.contains("alice"));
         }
+    }
+
+    #[test]
+    fn a_wildcard_that_meets_a_string_is_explained_without_the_name() {
+        let value = r#"{"after":{"b":1},"alice":"c"}"#;
+        let error = changed("value.*.b", FieldChange::Drop, value).unwrap_err();
+        assert!(error.ends_with("name the objects instead") && !error.contains("alice"));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use klar_model::{Failure, RecordField};
 
 use super::FileRecord;
 use super::encoded_values::{decodings, hash_of_length, is_hash_length};
-use super::record_texts::{LONG_VALUE_BYTES, PlacedText, PlacedTexts, RecordTexts};
+use super::record_texts::{HEADER_NAMES, LONG_VALUE_BYTES, PlacedText, PlacedTexts, RecordTexts};
 
 /// The most masked values times searched bytes for which a record is searched without an automaton. Building one takes
 /// longer than searching a usual record, but it keeps the time for a large one linear.
@@ -42,6 +42,13 @@ pub struct RemainingValue {
     pub masked: String,
     pub remains_in: String,
     pub first_record: String,
+}
+
+impl RemainingValue {
+    /// Only dropping the header removes such a value.
+    pub fn is_in_header_name(&self) -> bool {
+        self.remains_in == HEADER_NAMES
+    }
 }
 
 struct RepeatCount {
@@ -479,6 +486,22 @@ mod tests {
             let found = remaining("value.a", &["key", "value.c"], &records);
             assert_eq!(found, ["value.b"], "{rest}");
         }
+    }
+
+    #[test]
+    fn a_value_in_the_name_of_a_header_is_found_and_not_quoted() {
+        let record = |value: &str| FileRecord {
+            value: Some(value.as_bytes().to_vec()),
+            headers: vec![(b"seen-by-ada@example.com".to_vec(), None)],
+            ..FileRecord::default()
+        };
+        let records = [r#"{"a":"ada@example.com"}"#, "{}", "{}"].map(record);
+
+        let mut search = MaskedValueSearch::new(&[]);
+        search.add(records.each_ref(), String::new).unwrap();
+        let found = search.finish();
+        assert_eq!(found.len(), 1);
+        assert!(found[0].is_in_header_name() && !format!("{found:?}").contains("ada@"));
     }
 
     #[test]

@@ -17,6 +17,8 @@ const MIN_GROUPED_DIGITS: usize = 10;
 const MAX_DEPTH: usize = 64;
 /// A field with a longer path goes by that of its parent.
 const MAX_PATH_BYTES: usize = 256;
+/// The place of all headers' names.
+pub const HEADER_NAMES: &str = "header.*";
 
 /// A piece of a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,9 +109,12 @@ impl RecordTexts {
         for (name, value) in &record.headers {
             let name = String::from_utf8_lossy(name);
             if !id_headers.contains(&&*name) {
+                // The name may be the masked value, which a place must not quote.
+                self.begin_part(HEADER_NAMES);
+                self.add_name(&name);
+
                 self.begin_part("header");
                 self.enter(&name);
-                self.add_name(&name);
                 // No rule leads into a header, so it is one value.
                 self.add_value(value.as_deref().unwrap_or_default());
             }

@@ -8,7 +8,9 @@ use klar_cluster::clients::{check_decoded, is_undecided};
 use klar_decode::HeaderValue;
 use klar_files::{FileRecord, MaskedValueSearch, RemainingValue};
 use klar_model::amounts::{count, pluralize};
-use klar_model::{CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, one_line};
+use klar_model::{
+    CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, one_line, shell_word,
+};
 
 use super::journal::{CopyJournal, JournalTopic, RuleCounts};
 use super::masking::{MaskedRecord, RecordMasker, readable};
@@ -248,9 +250,21 @@ impl TopicTrial {
 }
 
 fn leak_obstacle(value: &RemainingValue) -> String {
-    let place = &value.remains_in;
+    let place = shell_word(&value.remains_in);
+    let (holder, remedy) = if value.is_in_header_name() {
+        (
+            "the name of a header",
+            format!("Drop the headers (--drop {place})"),
+        )
+    } else {
+        (
+            value.remains_in.as_str(),
+            format!("Mask that too (--pseudonym {place})"),
+        )
+    };
+
     format!(
-        "What is masked in {} remains in {place}, first in {}. Mask that too (--pseudonym {place}), or keep it (--keep {place}).",
+        "What is masked in {} remains in {holder}, first in {}. {remedy}, or keep it (--keep {place}).",
         value.masked, value.first_record
     )
 }
