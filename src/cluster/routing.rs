@@ -24,7 +24,6 @@ use super::injections::InjectionCommand;
 use super::jobs::group_resets::GroupResetCommand;
 use super::jobs::start_files::{OpenClients, StartFileCommand};
 use super::jobs::transfers::TransferCommand;
-use super::jobs::transfers::is_piped_batch;
 use super::jobs::write_queue::WriteCommand;
 use super::registry_host::RegistrySwitch;
 
@@ -293,7 +292,7 @@ fn write(request: Box<WriteRequest>) -> RoutedCommand {
     if let Some(Err(failure)) = request.user.as_deref().map(check_user_name) {
         return RoutedCommand::Invalid(failure);
     }
-    if request.user.is_some() && request.file().is_some_and(|plan| !is_piped_batch(plan)) {
+    if request.user.is_some() && request.file().is_some_and(|plan| !plan.is_piped_batch) {
         return RoutedCommand::Invalid(cannot_act_as_user_failure());
     }
 

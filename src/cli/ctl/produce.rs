@@ -326,6 +326,7 @@ impl ProduceArguments {
             skip: self.skip,
             already_sent: String::new(),
             skip_wrong: self.skip_wrong,
+            is_piped_batch: false,
         }
     }
 }

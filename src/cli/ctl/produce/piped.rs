@@ -20,7 +20,7 @@ use klar_files::{
 use klar_model::amounts::pluralize;
 use klar_model::{
     Command, CommandSuccess, FailedLine, FailedWrites, Failure, FailureKind, FileFormat,
-    FileReadSettings, STDIN_FILE_NAME, WriteCounts, WriteOutcome,
+    FileReadSettings, ImportPlan, STDIN_FILE_NAME, WriteCounts, WriteOutcome,
 };
 
 use super::following::print_formats;
@@ -362,7 +362,10 @@ impl PipedLineSender<'_> {
                 encoding: Some("utf-8".into()),
                 ..FileReadSettings::default()
             };
-            let plan = self.arguments.import_plan(&spool.file(), reading);
+            let plan = ImportPlan {
+                is_piped_batch: true,
+                ..self.arguments.import_plan(&spool.file(), reading)
+            };
             let command = self.arguments.command(plan);
             self.write(command, records, &spool)?;
         }

@@ -31,7 +31,6 @@ use klar_model::{
 };
 
 use self::failed::failed_result;
-pub use self::reading::is_piped_batch;
 use self::reading::{ChunkReceiver, ImportFile, MAX_KEPT_BYTES, sample_file};
 use self::transactional::ImportTransactionEnd;
 use super::tally::DeliveryTally;
@@ -111,7 +110,7 @@ async fn check_and_write(
 
         let mut retention_note = prepare_topic(context, request, &limits, &checked).await?;
         // `klar ctl` replaces the sentences of piped batches with a summary, which would drop the note.
-        let piped_note = retention_note.take_if(|_| is_piped_batch(plan_of(request)));
+        let piped_note = retention_note.take_if(|_| plan_of(request).is_piped_batch);
         let chunks = file.into_checked_chunks()?;
         let driver = context.driver().await?.in_cluster_time();
         let driver = driver.with_user(request.user.clone());
@@ -169,7 +168,7 @@ async fn topic_limits(
 ) -> Result<TopicLimits, Failure> {
     let mut limits = TopicLimits::from_snapshot(&*context.snapshot().await?, &detected.topic);
     // Piped lines take no options for columns.
-    if !is_piped_batch(plan_of(request)) {
+    if !plan_of(request).is_piped_batch {
         limits.name_column_options(detected);
     }
     Ok(limits)
@@ -178,7 +177,7 @@ async fn topic_limits(
 /// A file's keyless records always go to the same partitions. Piped lines must not all go to the first.
 fn partitioning_seed(request: &WriteRequest, detected: &ImportPlan, transfer_id: u64) -> u64 {
     let has_lines =
-        is_piped_batch(plan_of(request)) || detected.reading.format == Some(FileFormat::Lines);
+        plan_of(request).is_piped_batch || detected.reading.format == Some(FileFormat::Lines);
     if has_lines && detected.file.ends_with(STDIN_FILE_NAME) {
         transfer_id
     } else {
@@ -220,7 +219,7 @@ async fn detect(
 ) -> Result<(ImportPlan, RecordPreparer, u64), Failure> {
     let plan = plan_of(request);
     let (sample, file_bytes) = sample_file(plan).await?;
-    let has_keys = if is_piped_batch(plan) {
+    let has_keys = if plan.is_piped_batch {
         sample.column_used_as(ColumnUse::Key).is_some()
     } else {
         sample.reading.format != Some(FileFormat::Lines)
@@ -235,12 +234,12 @@ async fn detect(
     );
     let mut preparer = following.await?;
     // Each batch of piped lines would show its own date order.
-    if !is_piped_batch(plan) {
+    if !plan.is_piped_batch {
         preparer = preparer.for_file(&sample.reading, &sample.records);
     }
 
     // Only piped lines can do without idempotence.
-    let wants_idempotence = plan.settings.idempotence || !is_piped_batch(plan);
+    let wants_idempotence = plan.settings.idempotence || !plan.is_piped_batch;
     let mut plan = plan.clone();
     plan.settings.idempotence = wants_idempotence && plan.settings.acks == Acks::All;
     plan.reading = sample.reading;

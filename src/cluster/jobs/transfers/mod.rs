@@ -29,7 +29,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::count::ShownCount;
 use self::export::ExportSink;
-pub use self::import::is_piped_batch;
 use self::partitioning::KeptSamples;
 use super::{JobContext, spawn_job};
 use crate::command_result::CommandResult;

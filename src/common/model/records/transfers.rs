@@ -161,6 +161,9 @@ pub struct ImportPlan {
     /// import before anything is written.
     #[serde(default)]
     pub skip_wrong: bool,
+    /// The file has lines that `klar ctl produce` has collected from a pipe, and further such files may follow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_piped_batch: bool,
 }
 
 /// The start or end of the range of records to export.

@@ -6,7 +6,7 @@ use klar_files::import::{
     FileCheck, RecordChunk, SampledFile, TopicLimits, display_name, open_chunks,
 };
 use klar_files::{FormatSample, RecordPreparer, SchemaFieldNames, sample};
-use klar_model::{Failure, ImportPlan, STDIN_FILE_NAME};
+use klar_model::{Failure, ImportPlan};
 use klar_os::FileStamp;
 use tokio::sync::{mpsc, oneshot};
 
@@ -20,12 +20,6 @@ const CHUNKS_AHEAD: usize = 4;
 /// The most memory for records that wait for the end of their file's check.
 pub(super) const MAX_KEPT_BYTES: usize = 128 * 1024 * 1024;
 
-/// Whether the file has lines that `klar ctl produce` has collected from a pipe. Unlike `--file -`, those come without
-/// columns.
-pub fn is_piped_batch(plan: &ImportPlan) -> bool {
-    plan.file.ends_with(STDIN_FILE_NAME) && plan.reading.columns.is_none()
-}
-
 /// Returns the sample and the file's size. Dropping the future ends the reading.
 pub(super) async fn sample_file(plan: &ImportPlan) -> Result<(FormatSample, u64), Failure> {
     let file = SampledFile::open(&plan.file).map_err(|error| unreadable_failure(plan, &error))?;
@@ -34,7 +28,7 @@ pub(super) async fn sample_file(plan: &ImportPlan) -> Result<(FormatSample, u64)
     let bytes = file.bytes;
 
     // All lines of a batch have one form, so its first record shows how they are read.
-    if is_piped_batch(plan)
+    if plan.is_piped_batch
         && let Ok(sampled) = sample(&name, &file.beginning, file.is_whole, &reading)
         && !sampled.records.is_empty()
     {
@@ -204,6 +198,7 @@ mod tests {
             skip: 1,
             already_sent: String::new(),
             skip_wrong: false,
+            is_piped_batch: false,
         };
         fs::write(&plan.file, table(ROWS)).unwrap();
         plan.reading = sample_file(&plan).await.unwrap().0.reading;
